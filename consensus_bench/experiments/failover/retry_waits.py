@@ -17,7 +17,6 @@ from consensus_bench.experiments.failover.trial import FaultImpact, Trial, Trial
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, collector_paused, run_and_check
-from consensus_bench.verification.check import Check
 
 if TYPE_CHECKING:
     from consensus_bench.simulation.clock import ProcessGenerator
@@ -96,5 +95,5 @@ def _shorten_timeout(world: World, at_ns: int, timeout_ms: float) -> ProcessGene
 def _of_repeat(verdict: Result, timeout_ms: float) -> Result:
     where = f" (in the trial's repeat with a client timeout of {timeout_ms:.0f} ms)"
     violated = [check for check in verdict.checks if check.verdict == "violated"]
-    checks = [Check(check.property, "violated", check.checked, check.explanation + where) for check in violated]
+    checks = [check.with_detail(check.explanation + where) for check in violated]
     return replace(verdict, checks=checks)

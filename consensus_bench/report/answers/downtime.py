@@ -13,6 +13,7 @@ from consensus_bench.report.common.verdicts import not_recovering_clauses
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.downtime import are_alike
 
+ON_THE_HOT_KEY: Final = "on the hot key"
 _FAR_APART: Final = 1.5
 """Medians that differ by more than this factor are not given as one range."""
 
@@ -29,8 +30,8 @@ def downtime_verdict(
     if winners and not is_wait:
         times = [medians[name] for name in winners]
         if not any(times):
-            serving = "serving writes" if only_writes else "serving"
-            return f"Only {with_verb(winners, 'keeps', 'keep')} {serving} after {event}{_but(winners, exception)}."
+            serve = with_verb(winners, "serves", "serve") + (" writes" if only_writes else "")
+            return f"Only {serve} through {event}{_but(winners, exception)}."
         if all(0 < ms < math.inf for ms in times):
             recover = with_verb(winners, "recovers", "recover")
             return f"After {event}, {recover} first, in {span_of(times)}{_tail(decision, winners)}."
@@ -78,6 +79,8 @@ def timeout_clauses(decision: Decision, elections_ms: Mapping[str, float]) -> li
 
 
 def _but(protocols: Sequence[str], exception: str) -> str:
+    if exception == ON_THE_HOT_KEY:
+        return f", but {'its' if len(protocols) == 1 else 'their'} hot key stalls"
     return f", but {'it stalls' if len(protocols) == 1 else 'they stall'} {exception}" if exception else ""
 
 

@@ -1,4 +1,4 @@
-"""Says which phase of a failover accounts for the downtime, or for the difference between two protocols."""
+"""Says which wait or phase of a failover accounts for the downtime, or for the difference between two protocols."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from consensus_bench.report.answers.downtime import span_of
 from consensus_bench.report.common.downtime_phases import PHASES, phases_at, phases_of, trials_near
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.impact import MIN_EXTRA_GAP_MS, median_trial, outage_text, times_by_seed
+from consensus_bench.report.common.notes import condition
+from consensus_bench.report.common.trials import ended_by_timeout, has_measured_causes, lacks_quorum, usually_timed_out
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.winners.downtime import decide_downtime, longer_tails
 
@@ -19,22 +21,23 @@ _MAIN_SHARE: Final = 2 / 3
 """Phases are named, the longest first, until they cover this share of a difference."""
 
 
-def downtime_causes(trials: Frame, spread_ms: float, event: str = "crash") -> list[str]:
+def downtime_causes(trials: Frame, spread_ms: float, event: str = "crash", stalled: Frame | None = None) -> list[str]:
     """Explain the protocols that elect a leader: the quickest, the slower ones, and then the longer tails.
 
-    ``trials`` are those of downtime_phases.py, and ``spread_ms`` is that of ``decide_downtime``.
+    ``trials`` are those of downtime_phases.py, and ``spread_ms`` is that of ``decide_downtime``. In the ``stalled``
+    trials, a key of a protocol without a leader waited for the detection.
     """
     by_protocol = split_by(trials, "protocol")
     medians = {name: phases_at(own, 0.5) for name, own in by_protocol.items()}
     usual = {name: phases for name, phases in medians.items() if phases is not None}
     if not usual:
-        return []
+        return [*_longest_phases({}, stalled, event)]
     times = {name: by_protocol[name]["downtime_ms"].tolist() for name in usual}
     paired = times_by_seed(trials, "downtime_ms", usual) if "seed" in trials else {}
     quickest = decide_downtime(paired or times, spread_ms=spread_ms).winners or tuple(usual)
     best = min(quickest, key=lambda name: usual[name].sum())
 
-    sentences = [*_longest_phases({name: usual[name] for name in quickest}, event)]
+    sentences = [*_longest_phases({name: phases_of(by_protocol[name]).median() for name in quickest}, stalled, event)]
     for name in usual:
         if name not in quickest:
             lost = _losses(usual[name] - usual[best], trials_near(by_protocol[name], 0.5), event)
@@ -47,6 +50,31 @@ def downtime_causes(trials: Frame, spread_ms: float, event: str = "crash") -> li
             lost = _losses(phases_of(long).median() - usual[name], long, event)
             how_often = f"{len(long)} of {len(own)} {'crashes' if event == 'crash' else 'trials'}"
             sentences.append(f"In {how_often}, {display_name(name)} loses another {lost}.")
+    return sentences
+
+
+def quorum_causes(trials: Frame, column: str = "downtime_ms") -> list[str]:
+    """Say for how long the worst site usually has no path to a working quorum."""
+    by_protocol = split_by(trials, "protocol")
+    names = [name for name, own in by_protocol.items() if lacks_quorum(own, column).mean() > 0.5]
+    if not names:
+        return []
+    clients = "Clients" if len(names) == len(by_protocol) else f"Under {names_of(names)}, clients"
+    time = span_of([median_trial(by_protocol[name]["no_quorum_ms"]) for name in names])
+    return [condition(f"{clients} wait {time} for the fault to end, because no majority can serve them.")]
+
+
+def timeout_tails(trials: Frame, timeout_ms: float) -> list[str]:
+    """Count the trials that the client timeout makes longer than a median that it does not set."""
+    if not has_measured_causes(trials):
+        return []
+    sentences: list[str] = []
+    for name, own in split_by(trials, "protocol").items():
+        is_long = (own["downtime_ms"] > median_trial(own["downtime_ms"])) & (own["retried"] > 0)
+        slow = own[is_long & ended_by_timeout(own, "downtime_ms", timeout_ms)]
+        if len(slow) and not usually_timed_out(own, "downtime_ms", timeout_ms):
+            down = f"{display_name(name)} down for {outage_text(median_trial(slow['downtime_ms']))}"
+            sentences.append(condition(f"In {len(slow)} of {len(own)} trials, the client timeout keeps {down}."))
     return sentences
 
 
@@ -71,12 +99,15 @@ def repeated_results(trials: Frame) -> list[str]:
     return [f"Under {names_of(names)}, some retries get a stored result sooner, which does not end the downtime."]
 
 
-def _longest_phases(usual: Mapping[str, Series], event: str) -> Iterator[str]:
+def _longest_phases(medians: Mapping[str, Series], stalled: Frame | None, event: str) -> Iterator[str]:
     for phase, words in _words(event).items():
-        names = [name for name, phases in usual.items() if phases.idxmax() == phase]
-        if names:
-            time = span_of([usual[name][phase] for name in names])
-            yield f"{with_verb(names, 'spends', 'spend')} {time} on {words}."
+        groups = [{name: phases[phase] for name, phases in medians.items() if phases.idxmax() == phase}]
+        if phase == "detection" and stalled is not None:
+            detected = split_by(stalled.dropna(subset="detect_ms"), "protocol")
+            groups.append({name: median_trial(own["detect_ms"]) for name, own in detected.items()})
+        times = [f"{names_of(group)} {span_of(group.values())}" for group in groups if group]
+        if times:
+            yield f"{words.capitalize()} takes {', and '.join(times)}."
 
 
 def _losses(lost_ms: Series, trials: Frame, event: str) -> str:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.report.common.caveats import has_outage
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.notes import Note
+from consensus_bench.report.compare.samples.summary import overall
 from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
@@ -50,7 +52,7 @@ def _verdict(run: ComparisonFolder) -> tuple[str, bool]:
     complaints = []
     for protocol in run.protocols:
         means = _means(run, protocol, bucket_s)
-        if len(means) < MIN_BUCKETS:
+        if len(means) < MIN_BUCKETS or _is_overloaded(run, protocol):
             continue
         first_steady = transient_length(means)
         steady_s = first_steady * bucket_s
@@ -71,6 +73,13 @@ def _verdict(run: ComparisonFolder) -> tuple[str, bool]:
     if not settled_s:
         return "", False
     return f"warm-up: steady state after {max(settled_s):.2g} s, measurement starts at {from_s:g} s", False
+
+
+def _is_overloaded(run: ComparisonFolder, protocol: str) -> bool:
+    """Whether an open loop has an unbounded latency, which no warm-up would settle."""
+    if not (run.recorded.workload.rate and len(run.summary)):
+        return False
+    return bool(overall(run)[["sites_mean_ms", "p99_ms"]].eq(math.inf).any(axis="columns")[protocol])
 
 
 def _has_stalls(run: ComparisonFolder) -> bool:

@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import math
-from typing import Final
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.report.answers.answer import Answer, names_of
-from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict
+from consensus_bench.report.answers.downtime import ON_THE_HOT_KEY, downtime_clauses, downtime_verdict
 from consensus_bench.report.common.groups import has_several_groups
 from consensus_bench.report.common.impact import outage_text
 from consensus_bench.report.compare.samples.recovery import (
     INTERRUPTED_WAIT,
     OWN_WORKLOAD,
+    crash_event,
+    crash_timeout_notes,
     downtime_decision,
     has_surviving_sites,
     silenced_by_workload,
@@ -23,18 +24,19 @@ from consensus_bench.report.compare.text.rows import scorecard_column
 from consensus_bench.report.load import ComparisonFolder
 
 _OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
-_INTERRUPTED: Final = "a crash, for the crashed site's interrupted writes"
 
 
 def crash_answers(run: ComparisonFolder) -> list[Answer]:
     """Judge the surviving sites or, without any, the crashed one. An outage of some groups shows only in the waits."""
     is_wait = has_several_groups(run.recorded)
     surviving, crashed = (WAITS[0], INTERRUPTED_WAIT) if is_wait else (_OTHER_SITES, _CRASHED_SITE)
+    event = crash_event(run)
     if not has_surviving_sites(run):
         decision = downtime_decision(run, crashed)
         if not decision.values["median"]:
             return []
-        return [Answer("failover", decision, downtime_verdict(decision, _INTERRUPTED, is_wait=is_wait))]
+        text = downtime_verdict(decision, f"{event} at the clients' site", is_wait=is_wait)
+        return [Answer("failover", decision, text, exceptions=tuple(crash_timeout_notes(run)))]
 
     decision = downtime_decision(run, surviving)
     serving = [name for name, ms in decision.values["median"].items() if not ms]
@@ -42,10 +44,12 @@ def crash_answers(run: ComparisonFolder) -> list[Answer]:
     if {*silenced} & {*serving, *decision.winners}:  # the other trials would flatter them
         decision = downtime_decision(run, OWN_WORKLOAD)
         clauses = downtime_clauses(decision, exception="in some trials")
-        text = f"After a crash under this workload, {'; '.join(clauses) or 'no protocol can be ranked'}."
+        text = f"After {event} under this workload, {'; '.join(clauses) or 'no protocol can be ranked'}."
     else:
-        exception = "on the hot key" if scorecard_column(run, _CONTENDED)[serving].max() > 0 else ""
-        text = downtime_verdict(decision, exception=exception, is_wait=is_wait, only_writes=times_only_writes(run))
+        exception = ON_THE_HOT_KEY if scorecard_column(run, _CONTENDED)[serving].max() > 0 else ""
+        text = downtime_verdict(
+            decision, event, exception=exception, is_wait=is_wait, only_writes=times_only_writes(run)
+        )
     return [Answer("failover", decision, text, exceptions=tuple(_silence(run, name) for name in silenced))]
 
 
