@@ -17,8 +17,6 @@ if TYPE_CHECKING:
     from consensus_bench.api.planning import PlanResult
     from consensus_bench.experiments.placement.results import Plan
 
-MAX_LISTED_SITES = 10
-
 
 @click.command("plan", cls=Command)
 @flags_of(Planning)
@@ -60,12 +58,6 @@ def command(as_json: bool, details: bool = False, **flags: Any) -> None:
     click.get_current_context().exit(result.exit_status)
 
 
-def _warnings(skipped: list[str]) -> list[str]:
-    more = f" and {len(skipped) - MAX_LISTED_SITES:,} more" if len(skipped) > MAX_LISTED_SITES else ""
-    listed = ", ".join(skipped[:MAX_LISTED_SITES])
-    return [f"Not considered for replicas because RTTs are missing: {listed}{more}."] if skipped else []
-
-
 def _print_early(ranked: Plan) -> None:
     from consensus_bench.report.placement.answer import print_ranking
 
@@ -76,12 +68,13 @@ def _print_early(ranked: Plan) -> None:
 def _print(result: PlanResult, details: bool) -> None:
     from consensus_bench.api.planning import RAFT_PLAN
     from consensus_bench.report.placement.answer import print_advice
+    from consensus_bench.report.placement.notes import search_warnings
     from consensus_bench.report.placement.system import print_system
     from consensus_bench.report.placement.text import print_tables
 
     plan = result.plan
     console = plain_console()
-    print_advice(plan, _warnings(result.unmeasured), console, result.folder / "plan.toml")
+    print_advice(plan, search_warnings(plan), console, result.folder / "plan.toml")
     if details:
         print_tables(plan, console)
     print_system(plan, console, details)

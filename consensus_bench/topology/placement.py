@@ -282,6 +282,24 @@ class Placement:
             zip(self.demand.users, _statistic(by_operation, kind, percentile)[:, column, 0].tolist(), strict=True)
         )
 
+    def round_robin_ms(self, deployment: Deployment) -> float:
+        """Return the mean latency of clients that send to each voter in turn, whatever the demand's route."""
+        relaying = Placement(self.topology, msgspec.structs.replace(self.demand, route="nearest"))
+        sets = np.array([[self.topology.index(region_of(self.topology, site))] for site in deployment.replicas])
+        distances = self._distances(sets, len(deployment.witnesses), len(deployment.learners))
+        column = 0 if deployment.leader is None else deployment.replicas.index(deployment.leader)
+
+        means_ms = []
+        for voter in range(distances.voters):
+            distances.entry_cost[:] = np.inf
+            distances.entry_cost[:, voter] = 0.0
+            by_operation = relaying._latencies(deployment.leader is not None, distances, np.ones_like(sets, dtype=bool))
+            by_site = _mean_over_operations(by_operation)[:, column, 0]
+            if sets[voter] in sets[:voter]:  # a region's clients are in the zone of its first replica
+                by_site[self.users == sets[voter]] += self.topology.zone_rtt_ms
+            means_ms.append(self.weights @ by_site)
+        return float(np.mean(means_ms))
+
     def _succession(self, distances: _Distances, leader: int) -> list[int]:
         """Return the preferred leaders of a single set."""
         order = [leader]

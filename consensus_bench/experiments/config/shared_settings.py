@@ -24,8 +24,8 @@ MIN_DISTANCE: Final = Setting(
     "Choose only regions that are at least this far apart, so that one disaster does not hit two.", "KM", "Cluster",
     name="min_distance", least=0, most=20_000)
 ROUTE: Final = Setting(
-    "Choose the path of requests. With nearest, the nearest replica forwards the request and sends the response, as in "
-    "etcd. With leader, clients send to the leader. With direct, the nearest replica forwards and the leader responds.",
+    "Choose the path of requests. With nearest, the nearest replica forwards the request and sends the response. "
+    "With leader, clients send to the leader. With direct, the nearest replica forwards and the leader responds.",
     "", "Cluster", always_saved=True, needs=(conditions.FORWARDING, conditions.ONE_CONTACT))
 WITNESSES: Final = Setting(
     "Make the replicas at these sites witnesses, which vote but serve no clients and do not keep the leadership "

@@ -202,6 +202,25 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     route: Route = DEFAULT_ROUTE
     has_own_load: bool = False
     """Whether the user gave a rate or a value size. The failure trials then do not show the latency."""
+    round_robin_ms: list[float] = []
+    """For etcd, the mean network latency of its default client in each of the ``shown`` deployments."""
+    unmeasured: list[str] = []
+    """Sites that were not candidates because round-trip times are missing."""
+    setting_warnings: list[str] = []
+
+    @property
+    def input_warnings(self) -> list[str]:
+        """The warnings on the settings and the latency table, which are also logged."""
+        return [*self.setting_warnings, *self.topology.warnings]
+
+    @property
+    def violations(self) -> list[str]:
+        """The properties that were violated in the simulations."""
+        validations = [*self.validations, *(each for _, each in self.named.validations)]
+        by_deployment = [name for each in validations for name in each.violated]
+        by_system = [name for each in self.system_downtimes.values() for name in each.violated]
+        by_failure = [name for each in self.failures + self.failures_at_default for name in each.violated]
+        return list(dict.fromkeys(by_deployment + by_system + by_failure))
 
     @property
     def deployable_first(self) -> list[Deployment]:
@@ -284,6 +303,11 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     def objective_ms(self, deployment: Deployment) -> float:
         """The objective without a failure."""
         return {"mean": deployment.mean_ms, "p99": deployment.p99_ms, "worst": deployment.worst_ms}[self.objective]
+
+    def round_robin_of(self, deployment: Deployment) -> float | None:
+        """The entry of ``round_robin_ms`` for ``deployment``, if it has one."""
+        pairs = zip(self.shown, self.round_robin_ms, strict=False)
+        return next((ms for (each, _), ms in pairs if each == deployment), None)
 
     def validation_of(self, deployment: Deployment) -> Validation | None:
         """The simulation of ``deployment``, if there was one."""

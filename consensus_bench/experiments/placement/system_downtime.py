@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.scenario import merged
+from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, trials
@@ -21,17 +22,27 @@ from consensus_bench.experiments.placement.system_settings import SystemDowntime
 from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
-from consensus_bench.topology.closed_forms import majority
+from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, majority
 from consensus_bench.topology.placement import Demand, Deployment, region_of
 
 _TRIALS: Final = 100
 _FEWER_TRIALS: Final = 30
 """Enough for a plan for one system. Only its JSON has these downtimes; its screen has those of failure_trials.py."""
 _WRITES_PER_TIMEOUT: Final = 8
-"""The load at each site. It is an open loop, so that the client timeout does not determine the downtime."""
+"""The load at each site. It is an open loop, so that only clients of a crashed replica wait for their timeout."""
 _FAULT_AT: Final = 2
 _DURATION: Final = 10
 """The time of the crash and the longest trial, in minimum election timeouts."""
+
+
+class Clients(NamedTuple):
+    """Where the clients send their requests, and how long they wait for a response."""
+
+    route: Route = DEFAULT_ROUTE
+    timeout_ms: float = FAILOVER_TIMEOUT_MS
+
+
+_DEFAULT_CLIENTS: Final = Clients()
 
 
 @phase("measuring each system's downtime")
@@ -44,13 +55,15 @@ def system_downtimes(
     profile: str | Profile = DEFAULT_PROFILE,
     *,
     fewer_trials: bool = False,
+    clients: Clients = _DEFAULT_CLIENTS,
 ) -> dict[str, SystemDowntime]:
     """Return the downtime of each system that has a preset, by the system's name."""
     lost = [site for site in deployment.voters if site == deployment.leader]
     presets = {each.protocol: each for each in systems if each.protocol}  # Vault's is Consul's, with equal timeouts
     count = min(_TRIALS, _FEWER_TRIALS) if fewer_trials else _TRIALS
     planned = {
-        name: _trials(topology, deployment, Conditions(profile, each), lost, count) for name, each in presets.items()
+        name: _trials(topology, deployment, Conditions(profile, each), lost, count, clients)
+        for name, each in presets.items()
     }
     found = _executed(planned, progress, jobs)
     return {each.system: found[each.protocol] for each in systems if each.protocol}
@@ -64,6 +77,7 @@ def worst_region_loss(
     crash: SystemDowntime,
     progress: Progress,
     jobs: int,
+    clients: Clients = _DEFAULT_CLIENTS,
 ) -> tuple[str, SystemDowntime | None]:
     """Return the region whose loss causes the longest downtime, and that, or None if the loss leaves no majority.
 
@@ -77,7 +91,7 @@ def worst_region_loss(
         return largest, None
     known = {region: crash for region, lost in voters.items() if lost == [deployment.leader]}
     planned = {
-        region: _trials(topology, deployment, conditions, voters[region], crash.trials)
+        region: _trials(topology, deployment, conditions, voters[region], crash.trials, clients)
         for region in voters
         if region not in known
     }
@@ -93,7 +107,12 @@ def _executed(planned: Mapping[str, list[Trial]], progress: Progress, jobs: int)
 
 
 def _trials(
-    topology: Topology, deployment: Deployment, conditions: Conditions, lost: Sequence[str], count: int
+    topology: Topology,
+    deployment: Deployment,
+    conditions: Conditions,
+    lost: Sequence[str],
+    count: int,
+    clients: Clients,
 ) -> list[Trial]:
     """Crash the voters ``lost``, with clients beside each other one. No system has witnesses or preferred leaders."""
     assert conditions.system is not None
@@ -105,13 +124,15 @@ def _trials(
         learners=(),
         preferred_leaders=(),
     )
-    survivors = Demand(users={site: 1 for site in voters.replicas if site not in lost})
+    survivors = Demand(users={site: 1 for site in voters.replicas if site not in lost}, route=clients.route)
     timeout_s = conditions.system.election_timeout_ms / 1000
+    retries_s = len(voters.replicas) * clients.timeout_ms / 1000 if clients.route == "leader" else 0
     changes = {
         "seeds": count if voters.leader in lost else TRIALS,
         "warmup": timeout_s,
         "at": _FAULT_AT * timeout_s,
-        "duration": _DURATION * timeout_s,
+        "duration": _DURATION * timeout_s + retries_s,
+        "client_timeout_ms": clients.timeout_ms,
         "settle": timeout_s / 2,
         "workload": {"rate": _WRITES_PER_TIMEOUT * len(survivors.users) / timeout_s},
         **conditions.changes(topology, voters),

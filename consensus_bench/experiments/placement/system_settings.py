@@ -152,8 +152,8 @@ def _etcd(heartbeat_ms: float, election_ms: float) -> SystemSettings:
     warnings = _capped(timeout, election_ms)
     if timeout < ETCD_DEFAULT_MS:
         warnings.append(
-            f"--outage needs less than etcd's default timeout. Disk stalls over {(timeout - tick) / 1000:.2g} s can "
-            "now cause elections; the default survives 0.9 s."
+            "The outage limit needs less than etcd's default timeout. "
+            f"Disk stalls over {(timeout - tick) / 1000:.2g} s can now cause elections; the default survives 0.9 s."
         )
     return SystemSettings("etcd", "flags of every member", [flags], tick, timeout, warnings, protocol="raft-etcd")
 

@@ -85,11 +85,16 @@ def parse_limits(lines: Iterable[str], measures: Collection[str], protocols: Col
     return limits
 
 
-def warn_of_short_tails(limits: Iterable[Limit], majority_rtt_ms: float) -> None:
+def warn_of_short_tails(limits: Iterable[Limit], majority_rtt_ms: float) -> list[str]:
     """Warn of limits on a p99 or beyond, if even the slowest client site's RTT to a majority is that of one region."""
-    for limit in limits:
-        if majority_rtt_ms < _ONE_REGION_MS and samples_needed(limit.measure) >= samples_needed("p99_ms"):
-            warn_once(f"--limit {limit.measure}: the model has no pauses, so within one region its value is too low")
+    warnings = [
+        f"--limit {limit.measure}: the model has no pauses, so within one region its value is too low"
+        for limit in limits
+        if majority_rtt_ms < _ONE_REGION_MS and samples_needed(limit.measure) >= samples_needed("p99_ms")
+    ]
+    for warning in warnings:
+        warn_once(warning)
+    return warnings
 
 
 def metrics_of(tables: Iterable[Measurements]) -> dict[str, Metric]:

@@ -14,6 +14,7 @@ from consensus_bench.experiments.placement.system_settings import SystemSettings
 from consensus_bench.report.answers.answer import whose
 from consensus_bench.report.common.brief import Brief, print_brief, print_paragraphs
 from consensus_bench.report.common.formatting import display_name, joined, plural
+from consensus_bench.report.common.notes import Note, as_notes, notes_among
 from consensus_bench.report.common.page import Section, Table, print_lines, text_width
 from consensus_bench.report.placement.names import (
     OBJECTIVES,
@@ -75,11 +76,33 @@ def answer_section(plan: Plan) -> Section:
 def _ranking(plan: Plan) -> Brief:
     ranked = _ranked(plan)
     tail = "p99" if plan.objective == "p99" else "slowest site"
-    columns = ["", "replicas", "tolerates", "mean", tail, "after failure"]
+    default_client = ["default\nclient"] if plan.round_robin_ms else []
+    columns = ["", "replicas", "tolerates", "mean", *default_client, tail, "after failure"]
     table = Table("", columns, [_row(plan, number, each) for number, each in enumerate(ranked, 1)])
     loses_majority = any(math.isinf(each.after_ms) for each in ranked)
     notes = ['"No majority" is after the failure of a whole region.'] if loses_majority else []
-    return Brief(_setup(plan), table, notes)
+    return Brief(_setup(plan), table, [*_shared_rows(plan), *notes])
+
+
+def ranking_notes(plan: Plan) -> list[Note]:
+    """Return the notes that stand beside the ranking and the advice."""
+    best = plan.deployable_first[0]
+    conditions = [*_read_condition(plan), *_constraint_remarks(plan), _leaderless_remark(plan)]
+    return [*as_notes(conditions, "condition"), *notes_among([_under_own_load(plan, best)])]
+
+
+def _row_protocol(deployment: Deployment) -> str:
+    """A row has room for one of its protocols. Raft is preferred, because the settings are for systems that run it."""
+    return min(deployment.protocols, key=lambda name: (name == "multi-paxos", name))
+
+
+def _shared_rows(plan: Plan) -> Iterator[str]:
+    best = plan.deployable_first[0]
+    others = [display_name(name) for name in best.protocols if name != _row_protocol(best)]
+    numbers = [str(number) for number, each in enumerate(_ranked(plan), 1) if each.protocols == best.protocols]
+    if others:
+        rows = f"Rows {joined(numbers)} also hold" if len(numbers) > 1 else "Row 1 also holds"
+        yield f"{rows} for {joined(others)}."
 
 
 def _ranked(plan: Plan) -> list[Deployment]:
@@ -95,17 +118,23 @@ def _choices(plan: Plan) -> list[Deployment]:
 
 def _setup(plan: Plan) -> str:
     """Say what was ranked. The load and the order are named unless they are writes and the mean."""
-    setup = f"The best of {plan.found.considered:,} deployments on {plan.topology.name}, by network latency"
-    if plan.read_by:
-        reads = _reads(plan, plan.deployable_first[0])
-        setup += f"\nWith {100 * plan.reads:g} % {reads}"
-        if plan.read_by == "local":
-            setup += ", which may be stale"
-        if (other := _leaderless(plan)) and _reads(plan, other) != reads:
-            setup += f"; {family(other)} {_reads(plan, other)}"
+    lines = [f"The best of {plan.found.considered:,} deployments on {plan.topology.name}, by network latency"]
+    lines += _read_condition(plan)
     if plan.objective != "mean" or plan.survive:
-        setup += f"\nRanked by {OBJECTIVES[plan.objective]}{_RANKED_AFTER[plan.survive]}"
-    return setup
+        lines.append(f"Ranked by {OBJECTIVES[plan.objective]}{_RANKED_AFTER[plan.survive]}")
+    return "\n".join(lines)
+
+
+def _read_condition(plan: Plan) -> Iterator[str]:
+    if not plan.read_by:
+        return
+    reads = _reads(plan, plan.deployable_first[0])
+    line = f"With {100 * plan.reads:g} % {reads}"
+    if plan.read_by == "local":
+        line += ", which may be stale"
+    if (other := _leaderless(plan)) and _reads(plan, other) != reads:
+        line += f"; {family(other)} {_reads(plan, other)}"
+    yield line
 
 
 def print_advice(plan: Plan, warnings: Sequence[str], console: Console, scenario: Path | None = None) -> None:
@@ -158,7 +187,7 @@ def _leaderless_remark(plan: Plan) -> str:
 
     waits = ", but conflicting writes also wait for each other" if plan.conflict and plan.reads < 1 else ""
     claim = f"{family(other)} has the lower network latency with {load}{waits}."
-    return f"{claim}{_under_own_load(plan, other)} etcd, Consul and CockroachDB run Raft."
+    return " ".join(filter(None, [claim, _under_own_load(plan, other), "etcd, Consul and CockroachDB run Raft."]))
 
 
 def _reads(plan: Plan, deployment: Deployment) -> str:
@@ -184,10 +213,10 @@ def _cities(plan: Plan, each: Deployment) -> list[str]:
 
 def _row(plan: Plan, number: int, each: Deployment) -> list[str]:
     """The sites are listed below the table, so that a row fits 80 columns."""
-    name = "today" if each is plan.today else system_name(plan) or display_name(each.protocols[-1])
+    name = "today" if each is plan.today else system_name(plan) or display_name(_row_protocol(each))
     tolerated = plural(len(each.voters) - majority(len(each.voters)), "failure")
     tail_ms = each.p99_ms if plan.objective == "p99" else each.worst_ms
-    latencies = map(_ms, (each.mean_ms, tail_ms, each.after_ms))
+    latencies = [_ms(ms) for ms in (each.mean_ms, plan.round_robin_of(each), tail_ms, each.after_ms) if ms is not None]
     return [f"{number}. {name}", str(len(each.replicas)), tolerated, *latencies]
 
 
@@ -227,7 +256,7 @@ def _outcome(plan: Plan, best: Deployment) -> str:
             advice += "; this meets the limits"
     elif plan.limits:
         advice += "; its network latency meets the limits"
-    return f"{advice}.{_under_own_load(plan, best)}"
+    return f"{advice}. {_under_own_load(plan, best)}".rstrip()
 
 
 def _under_own_load(plan: Plan, best: Deployment) -> str:
@@ -236,8 +265,8 @@ def _under_own_load(plan: Plan, best: Deployment) -> str:
     if not plan.has_own_load or plan.system or simulated is None:
         return ""
     if math.isinf(simulated.mean_ms):
-        return f" It is overloaded {_load(plan)}."
-    return f" Its simulated mean is {_ms(simulated.mean_ms)} {_load(plan)}."
+        return Note(f"The cluster is overloaded {_load(plan)}.")
+    return f"Its simulated mean is {_ms(simulated.mean_ms)} {_load(plan)}."
 
 
 def _load(plan: Plan) -> str:

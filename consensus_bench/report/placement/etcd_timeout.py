@@ -20,6 +20,7 @@ from consensus_bench.inputs.disks.query_results import WEEK_QUERY
 from consensus_bench.inputs.disks.stalls import MemberStalls, Stalls
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.formatting import joined, seconds
+from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.common.page import Section, Table, print_lines, print_table, text_width
 from consensus_bench.simulation.profiles import Profile
 
@@ -46,11 +47,11 @@ def disk_section(choice: Choice, profile: Profile, disks: Sequence[Stalls] = ())
     if _needs_a_week(choice, evidence):
         section.commands = [WEEK_QUERY]
     section.text = [
-        *_longer_fsyncs(choice, disks),
+        *as_notes(_longer_fsyncs(choice, disks), "condition"),
         *_why_no_longer(choice),
-        *_worse_members(choice, evidence),
-        *_leader_changes(choice, evidence),
-        *_caveats(choice, evidence),
+        *as_notes(_worse_members(choice, evidence), "condition"),
+        *as_notes(_leader_changes(choice, evidence), "warning" if choice.conflict else "condition"),
+        *as_notes(_caveats(choice, evidence), "condition"),
     ]
     return section
 
@@ -96,16 +97,18 @@ def _without_counters(choice: Choice, profile: Profile) -> Section:
 
     if slowest_ms > choice.election_timeout_ms:
         timeout = f"{choice.election_timeout_ms:,} ms"
-        advice = f"{profile.name} has fsyncs of up to {seconds(slowest_ms)}, which can cause elections at {timeout}."
+        fact = f"{profile.name} has fsyncs of up to {seconds(slowest_ms)}, which can cause elections at {timeout}."
+        advice = ""
     else:
-        advice = f"{profile.name} does not say how often the disk stalls. {_setting(choice)}"
+        fact = f"{profile.name} does not say how often the disk stalls."
+        advice = _setting(choice)
     if p99_ms > _ADVISED_P99_MS:
         advice += f" Get a faster disk: the p99 reaches {rounded(p99_ms)} ms, and etcd advises {_ADVISED_P99_MS} ms."
-    result = (
-        f"{advice} Choosing a longer timeout needs etcd's raw counters, without increase() or rate(). "
+    advice += (
+        " Choosing a longer timeout needs etcd's raw counters, without increase() or rate(). "
         "Give this query's result as --profile:"
     )
-    return Section(DISK_KEY, _TITLE, result=result, commands=[WEEK_QUERY])
+    return Section(DISK_KEY, _TITLE, result=Note(fact, advice.lstrip()), commands=[WEEK_QUERY])
 
 
 def _needs_a_week(choice: Choice, evidence: Evidence) -> bool:
@@ -115,12 +118,10 @@ def _needs_a_week(choice: Choice, evidence: Evidence) -> bool:
 def _advice(choice: Choice, evidence: Evidence) -> str:
     covered = _covered(evidence)
     if choice.verdict == "too short":
-        return (
-            f"This scrape is too short to judge the disk: it covers {covered}. {_setting(choice)} "
-            "Repeat with a week of data:"
-        )
+        fact = f"This scrape is too short to judge the disk: it covers {covered}."
+        return Note(fact, f"{_setting(choice)} Repeat with a week of data:")
     if _needs_a_week(choice, evidence):
-        return f"{_setting(choice)} This scrape covers only {covered}, so confirm that with a week of data:"
+        return Note(f"This scrape covers only {covered}.", f"{_setting(choice)} Confirm that with a week of data:")
     if choice.verdict == "keep" and not choice.is_limited:
         return f"The stalls do not call for a change. {_setting(choice)}"
     return _setting(choice)
@@ -242,7 +243,7 @@ def _caveats(choice: Choice, evidence: Evidence) -> Iterator[str]:
         yield f"Stalls over {NOTICED * 1000:g} ms also delay writes, for about {delayed} a month. {remedy}"
     if evidence.assumed_fsyncs_per_s is not None:
         rate = _two_digits(evidence.assumed_fsyncs_per_s)
-        yield f"An uptime is missing, so {rate} fsyncs/s are assumed. Give all of /metrics."
+        yield Note(f"An uptime is missing, so {rate} fsyncs/s are assumed.", "Give all of /metrics.")
     if choice.has_rates:
         yield "Writes fail in crashes and elections. Assumed: a crash a month, the same load."
 

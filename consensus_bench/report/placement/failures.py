@@ -12,6 +12,7 @@ from consensus_bench.experiments.placement.failures import Failure, NextLeader, 
 from consensus_bench.experiments.placement.results import Plan
 from consensus_bench.experiments.placement.system_settings import CONSUL_ELECTION_MS, SYSTEMS, SystemSettings
 from consensus_bench.report.common.formatting import joined, seconds
+from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.report.common.page import Section, Table
 from consensus_bench.report.placement.names import cities, city, outage, span
 
@@ -85,11 +86,11 @@ def _cell(users: UserDowntime, *, with_worst: bool) -> str:
 def _remarks(plan: Plan, system: SystemSettings) -> Iterator[str]:
     if any(each.region and each.trials for each in plan.failures):
         yield "Other users do not wait."
-    yield f"Users wait {seconds(plan.client_timeout_ms)} at each silent server (--client-timeout)."
+    yield condition(f"Users wait {seconds(plan.client_timeout_ms)} at each silent server.", "see --client-timeout.")
     if system.election_timeout_ms > SYSTEMS[plan.system].default_election_ms:
-        yield _against_default(plan)
+        yield condition(_against_default(plan))
     if plan.system == "vault":
-        yield "Vault then needs more time to activate the new leader, which is not simulated."
+        yield Note("Vault then needs more time to activate the new leader, which is not simulated.", kind="caveat")
 
 
 def _against_default(plan: Plan) -> str:
@@ -112,7 +113,7 @@ def _latencies(plan: Plan) -> Iterator[str]:
     cause = f"{city(plan.topology, failure.region)} fails" if failure.region else "the leader crashes"
     after = _latency_span(leaders)
     if any(each.write_ms == math.inf for each in leaders):
-        yield f"{usual}. After {cause}, this load can overload the cluster."
+        yield Note(f"{usual}. After {cause}, this load can overload the cluster.")
     elif after:
         yield f"{usual}, and {after} ms after {cause}."
 
@@ -160,4 +161,4 @@ def tie_breaker_section(plan: Plan, system: SystemSettings) -> Section:
             preferred = city(plan.topology, plan.rows[0].preferred_leaders[0])
             remedy = f"{cost} {alternative} Move the leader back to {preferred}:"
     commands = [line for each in system.features if each.topic == "preferred leaders" for line in each.lines]
-    return Section("tie-breaker", "Tie-breaker", result=f"{won} {remedy}", commands=commands)
+    return Section("tie-breaker", "Tie-breaker", result=condition(won, remedy), commands=commands)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 
@@ -12,6 +12,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 
 if TYPE_CHECKING:
@@ -26,11 +27,19 @@ class _Row(msgspec.Struct):
     worst_ms: float
 
 
+class _SavedNote(msgspec.Struct):
+    fact: str
+    advice: str
+    kind: Literal["condition", "caveat"]
+
+
 class _PlanFile(msgspec.Struct):
     """The parts of ``plan.json`` that are read back. Only ``limits`` has the same meaning as in a manifest."""
 
     plans: list[dict[str, Any]]
     limits: list[LimitVerdict] = []
+    warnings: list[str] = []
+    notes: list[_SavedNote] = []
 
 
 class PlanFolder(Folder):
@@ -56,6 +65,9 @@ class PlanFolder(Folder):
         rows = self.deployments.assign(replicas=self.deployments["replicas"].str.join(", "))
         return rows.set_index(["protocol", "replicas", "leader"])[["mean_ms", "worst_ms"]]
 
+    def _metric_notes(self) -> list[Note]:
+        return [Note(each.fact, each.advice, each.kind) for each in self._saved.notes]
+
     def summary_section(self) -> Section:
         rows = [
             [
@@ -70,4 +82,6 @@ class PlanFolder(Folder):
         table = Table(
             "Latency from network delays.", ["protocol", "replicas", "leader", "mean ms", "worst ms"], rows, 3
         )
-        return Section("plan", "Deployments", ["plan.html has the map and the simulated results."], headline=[table])
+        text = ["plan.html has the map and the simulated results.", *self._metric_notes()]
+        warnings: list[str] = [Note("", each) for each in self._saved.warnings]  # they may name flags
+        return Section("plan", "Deployments", text, headline=[table], warnings=warnings)

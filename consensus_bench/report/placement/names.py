@@ -10,6 +10,7 @@ from typing import Final
 from consensus_bench.experiments.placement.results import Plan, Traffic
 from consensus_bench.experiments.placement.system_settings import SYSTEMS
 from consensus_bench.report.common.formatting import display_name, joined, seconds
+from consensus_bench.report.common.notes import Note
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, region_of
 from consensus_bench.topology.prices import Prices
@@ -81,7 +82,9 @@ def missing_prices(traffic: Iterable[Traffic], prices: Prices) -> list[str]:
     missing = {_flow(prices, *flow) for each in traffic for flow in each.unpriced(prices)}
     if not missing:
         return []
-    return [f"No price for traffic {joined(sorted(missing))}: the range of AWS' prices stands in; see --prices."]
+    return [
+        Note(f"No price for traffic {joined(sorted(missing))}: the range of AWS' prices stands in.", "see --prices.")
+    ]
 
 
 def _flow(prices: Prices, origin: str, target: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -15,6 +15,7 @@ from consensus_bench.experiments.placement.system_settings import ETCD_DEFAULT_M
 from consensus_bench.experiments.upgrades.system_presets import options_under_load
 from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.formatting import seconds
+from consensus_bench.report.common.notes import Note, as_notes, condition, notes_among
 from consensus_bench.report.common.page import Section, Table, print_lines, print_table, text_width
 from consensus_bench.report.placement.answer import print_code, print_settings
 from consensus_bench.report.placement.etcd_timeout import DISK_KEY, disk_section, print_disk_section
@@ -24,9 +25,6 @@ from consensus_bench.simulation.profiles import Profile, find_profile
 
 if TYPE_CHECKING:
     from rich.console import Console
-
-
-_DEFAULT_CLIENTS: Final = {"etcd": "etcd's default client does not", "consul": "Consul's agents do not"}
 
 
 def print_system(plan: Plan, console: Console, details: bool) -> None:
@@ -74,27 +72,48 @@ def system_remarks(plan: Plan, system: SystemSettings, details: bool) -> list[st
     """The lines below the settings. With ``details``, the system's features follow anyway."""
     remarks = [*_disk_notes(plan, system), *_missed_outage(plan, system)]
     if not plan.system:
-        has_witnesses = plan.led is not None and plan.led.witnesses
-        return [*remarks, f"{system.system} has no witnesses; see --system."] if has_witnesses else remarks
+        if system.downtime and plan.route == "leader":
+            timeout = seconds(plan.client_timeout_ms)
+            remarks.insert(0, condition(f"Clients send to the leader, and retry elsewhere after {timeout}."))
+        if plan.led is not None and plan.led.witnesses:
+            remarks.append(Note(f"{system.system} has no witnesses.", "see --system.", "caveat"))
+        return remarks
+
     if not details:
         remarks += _lacking(plan, system)
-    if not system.protocol:
-        return remarks
-    contact = "the leader" if plan.route == "leader" else "the nearest server"
-    assumption = f"These figures need clients that prefer {contact}."
-    if plan.system in _DEFAULT_CLIENTS:
-        assumption += f" {_DEFAULT_CLIENTS[plan.system]}, and can be slower."
-    remarks.append(assumption)
-    if plan.route == "direct":
-        remarks.append(f"The leader answers them directly, which {system.system} does not do.")
+    if system.protocol:
+        remarks += as_notes(_real_clients(plan, system), "caveat")
     return remarks
+
+
+def settings_notes(plan: Plan) -> list[Note]:
+    """Return the notes below the settings of ``shown_system``."""
+    system = shown_system(plan)
+    if system is None:
+        return []
+    return [*as_notes(system.warnings), *notes_among(system_remarks(plan, system, details=False))]
+
+
+def _real_clients(plan: Plan, system: SystemSettings) -> Iterator[str]:
+    contact = "the leader" if plan.route == "leader" else "the nearest server"
+    assumption = f"figures need clients that prefer {contact}."
+    if plan.round_robin_ms:
+        mean = f"{rounded(plan.round_robin_ms[0])} ms"
+        yield f"etcd's default client rotates over all voters, for a mean of {mean}. The other {assumption}"
+    elif plan.system == "consul":
+        yield f"These {assumption} Consul's agents do not, and can be slower."
+    else:
+        yield f"These {assumption}"
+
+    if plan.route == "direct":
+        yield f"The leader answers them directly, which {system.system} does not do."
 
 
 def _missed_outage(plan: Plan, system: SystemSettings) -> Iterator[str]:
     """The search bounds the election time only in closed form, and a system's coarser timeouts can take longer."""
     downtime = plan.system_downtimes.get(system.system)
     if downtime is not None and plan.max_outage_s is not None and downtime.median_ms > 1000 * plan.max_outage_s:
-        yield "The median downtime exceeds --outage. A lower value keeps the replicas closer."
+        yield Note("The median downtime exceeds the limit.", "A lower --outage keeps replicas closer.")
 
 
 def _lacking(plan: Plan, system: SystemSettings) -> Iterator[str]:
@@ -103,7 +122,7 @@ def _lacking(plan: Plan, system: SystemSettings) -> Iterator[str]:
     topics = ["reads"] if has_section else ["reads", "witnesses"]
     for each in system.features:
         if not each.supported and each.topic in topics:
-            yield f"{each.topic.capitalize()}: {each.text}"
+            yield Note(f"{each.topic.capitalize()}: {each.text}", kind="caveat")
     has_several_regions = len(cities(plan.topology, plan.rows[0].voters)) > 1  # within one, any leader will do
     if system.protocol and has_several_regions and not has_section:
         yield "After each election, move the leader back; --details has the command."
@@ -132,13 +151,17 @@ def _under_load(plan: Plan) -> Iterator[str]:
     """Give the tail latency and monthly traffic of the recommended deployment, as far as they were simulated."""
     system = plan.own_settings
     if system is not None and not system.protocol:
-        yield f"{system.system} has no preset, so simulated p99, downtime and traffic do not apply."
+        yield condition(f"{system.system} has no preset, so simulated p99, downtime and traffic do not apply.")
         return
     if system is not None and plan.p99_ms:
         profile = find_profile(plan.profile)
         tails = ", ".join(f"{kind} p99 {_latency(ms, profile)}" for kind, ms in plan.p99_ms.items())
         size = f" of {plan.value_bytes:,} bytes" if plan.value_bytes > Planning().size else ""
-        yield f"At {plan.rate:,g} ops/s (--rate){size}, as {system.protocol} on {profile.name}: {tails}."
+        outcome = f"{size}, as {system.protocol} on {profile.name}: {tails}."
+        if math.inf in plan.p99_ms.values():
+            yield Note(f"At {plan.rate:,g} ops/s{outcome}")
+        else:
+            yield f"At {plan.rate:,g} ops/s (--rate){outcome}"
     yield from _without_batching(plan)
     if traffic := plan.monthly_traffic:
         gigabytes = rounded(traffic.total_gb + traffic.cross_zone_gb)
@@ -156,7 +179,8 @@ def _without_batching(plan: Plan) -> Iterator[str]:
         return
     for protocol in best.protocols:
         for name, value in options_under_load(protocol).items():
-            yield f"The real system would batch; `throughput` finds the maximum of {protocol} with {name}={value}."
+            advice = f"`throughput` finds the maximum of {protocol} with {name}={value}."
+            yield Note("The real system would batch.", advice, "caveat")
 
 
 def _dollars(usd: float) -> str:
@@ -177,15 +201,16 @@ def _disk_notes(plan: Plan, system: SystemSettings) -> list[str]:
     """Say what stalls of the disk mean for ``system``, unless ``disk_section`` does."""
     profile = find_profile(plan.profile)
     if system.protocol == "raft-hashicorp" and (plan.stalls or profile.fsync_percentiles_ms):
-        return [f"{system.system} keeps a leader whose disk stalls, so no timeout helps against stalls."]
+        return [condition(f"{system.system} keeps a leader whose disk stalls, so no timeout helps against stalls.")]
     if system.system != "etcd":
-        return ["Timeouts are estimated from a disk's stalls only for etcd."] if plan.stalls else []
+        return [condition("Timeouts are estimated from a disk's stalls only for etcd.")] if plan.stalls else []
 
     of_sites = [(site, times) for site, key, times in profile.sites or () if key == "fsync_percentiles_ms"]
     slowest_ms, site = max(((ms, site) for site, times in of_sites for _, ms in times or ()), default=(0, ""))
     if slowest_ms > system.election_timeout_ms:
-        return [f"The disk in {site} has fsyncs of up to {seconds(slowest_ms)}, which exceed that timeout."]
+        return [Note(f"The disk in {site} has fsyncs of up to {seconds(slowest_ms)}, which exceed that timeout.")]
     if profile.fsync_percentiles_ms or system.election_timeout_ms < ETCD_DEFAULT_MS:  # the settings have a warning
         return []
     survived_ms = system.election_timeout_ms - system.heartbeat_ms
-    return [f"These are minimums. If fsyncs can exceed {seconds(survived_ms)}, give /metrics as --profile."]
+    advice = f"If fsyncs can exceed {seconds(survived_ms)}, give /metrics as --profile."
+    return [condition("Timeouts are minimums.", advice)]

@@ -37,6 +37,7 @@ from consensus_bench.report.placement.names import (
     outage,
     preferred_leaders,
 )
+from consensus_bench.report.placement.notes import plan_notes
 from consensus_bench.report.placement.roles import cost, kinds_section, limits_section, roles_section
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.topology import Topology
@@ -105,6 +106,10 @@ def latency_section(plan: Plan) -> Section:
         columns.append("simulated")
         fsync_ms = find_profile(plan.profile).fsync_ms
         text.append(f"Simulated: mean latency with CPU, network and disk overhead, such as {fsync_ms:g} ms per fsync.")
+    columns += kinds
+    if plan.round_robin_ms:
+        columns.append("default client")
+        rows = [[*row, f"{ms:.1f}"] for row, ms in zip(rows, plan.round_robin_ms, strict=True)]
     if failing := dict.fromkeys(family(each) for each in plan.rows if each.over_limit_ms):
         text.append(f"No deployment of {joined(failing, 'or')} meets the limits. The closest are listed.")
     if plan.led is not None and plan.led.preferred_leaders:
@@ -112,7 +117,7 @@ def latency_section(plan: Plan) -> Section:
     sites = sorted({region_of(topology, site) for each, _ in plan.shown for site in each.replicas})
     if labels := [topology.label(site) for site in sites if topology.label(site) != site]:
         text.append(f"Regions: {', '.join(labels)}.")
-    return Section("latency", "Latency, ms", text, [Table("", [*columns, *kinds], rows)])
+    return Section("latency", "Latency, ms", text, [Table("", columns, rows)])
 
 
 def _simulated_mean(validation: Validation | None) -> str:
@@ -261,10 +266,14 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
     found = plan.found
     named = plan.named.found
     today = plan.today
+    notes = plan_notes(plan)
+    warnings = [str(note) for note in notes if note.kind == "warning"]
 
     def plans(each: Deployment) -> list[dict[str, Any]]:
         fields = {name: getattr(each, name) for name in each.__struct_fields__ if name != "protocols"}
         fields["after_ms"] = each.after_ms if math.isfinite(each.after_ms) else None
+        if plan.round_robin_ms:
+            fields["default_client_mean_ms"] = plan.round_robin_of(each)
         return [{"protocol": name, **fields, "simulated": _plain(plan.validation_of(each))} for name in each.protocols]
 
     return {
@@ -284,7 +293,8 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         "system": _system_as_data(plan) if plan.system else None,
         "etcd_timeout": plan.etcd_timeout and choice_as_data(plan.etcd_timeout, plan.stalls),
         "monthly_traffic": plan.monthly_traffic and _month_as_data(plan, plan.monthly_traffic),
-        **({"warnings": list(plan.topology.warnings)} if plan.topology.warnings else {}),
+        **({"warnings": warnings} if warnings else {}),
+        "notes": [note.as_data() for note in notes if note.kind != "warning"],
         "traffic": [
             {
                 "protocol": each.protocol,

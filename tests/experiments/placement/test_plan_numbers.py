@@ -2,12 +2,18 @@
 
 from itertools import product
 
+import numpy as np
 import pytest
 from four_sites import TABLE, load_once, ranked_plan
 from msgspec.structs import replace
 from pinned_values import as_lines
 from pytest import approx
 
+from consensus_bench.api import planning
+from consensus_bench.experiments.config import run_list
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.placement import failure_trials, simulate, steady_state, system_downtime, traffic
 from consensus_bench.experiments.placement.conditions import Conditions, slowest_member
 from consensus_bench.experiments.placement.etcd_timeout import choose
@@ -23,6 +29,7 @@ from consensus_bench.experiments.placement.system_settings import (
 )
 from consensus_bench.experiments.placement.timeouts import Timeouts, max_rtt_for
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
+from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.runner import silent
 from consensus_bench.inputs.disks.members import MEMBER
 from consensus_bench.inputs.disks.stalls import MemberStalls
@@ -320,6 +327,30 @@ def test_limits_are_judged_at_the_slowest_site_of_their_protocol():
     assert violated == []
 
 
+@pytest.mark.parametrize(
+    ("sites", "reads", "learners"),
+    [("ACB", {}, 0), ("AAB", {}, 0), ("BACD", {"reads": 1.0, "read_by": "local"}, 1)],
+)
+def test_a_rotating_client_gets_the_mean_of_runs_through_each_voter(sites, reads, learners):
+    demand = Demand(users={"A": 3, "D": 1}, **reads)
+    _, deployment = placed(demand, sites, learners=learners)
+    scenario = simulate.scenario_of(TOPOLOGY, demand, deployment) | EXACT
+    scenario |= {"seeds": 1, "duration": 2, "load_rates": "off", "conflict_levels": "off"}
+    scenario["workload"]["rate"] = 20
+    (run,) = run_list.plan(prepare(make_scenario(scenario)))
+
+    means_ms = []
+    for voter in range(3):
+        others = [replica for replica in range(len(sites)) if replica != voter]
+        _, table = measure(replace(run, settings=simulate._bypassing(run.settings, others)), lambda: False)
+        waits_ms = (column(table, "answered_ns") - column(table, "due_ns")) / 1e6
+        at_a, at_d = (np.median(waits_ms[column(table, "site") == site]) for site in (0, 1))
+        means_ms.append((3 * at_a + at_d) / 4)
+
+    for route in ("nearest", "leader", "direct"):
+        assert Placement(TOPOLOGY, replace(demand, route=route)).round_robin_ms(deployment) == approx(np.mean(means_ms))
+
+
 # Downtimes.
 
 
@@ -370,6 +401,15 @@ def test_the_downtime_of_each_system(trials_run, golden):
     found = system_downtime.system_downtimes(TOPOLOGY, deployment, systems, silent, 1, fewer_trials=True)
     assert list(found) == ["etcd", "Consul", "Vault"]
     golden("plans/system-downtimes.txt", as_lines({**found, "trials": trials_run}))
+
+
+@pytest.mark.parametrize(("route", "least_s", "most_s"), [("nearest", 1, 6), ("leader", 15, 16)])
+def test_only_clients_of_the_leader_wait_for_their_timeout(route, least_s, most_s, monkeypatch):
+    """The timeout is longer than a trial would otherwise be."""
+    plan = ranked_plan(users={"A": 1}, protocols=["raft"], route=route, client_timeout=15_000, **ABC)
+    monkeypatch.setattr(system_downtime, "_TRIALS", 1)
+    plan = planning._with_systems(plan, placed()[0], [], silent, 1)
+    assert least_s < plan.system_downtimes["etcd"].median_ms / 1000 < most_s
 
 
 def worst_loss(sites, crash_ms):

@@ -1,0 +1,40 @@
+"""The one list of a plan's warnings, conditions and caveats.
+
+The terminal and the page show each note beside its numbers. A notebook and the JSON get them from here.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.experiments.placement.results import Plan
+from consensus_bench.report.common.notes import Note, as_notes, notes_among
+from consensus_bench.report.placement.answer import ranking_notes
+from consensus_bench.report.placement.system import settings_notes, system_sections
+
+MAX_LISTED_SITES: Final = 10
+
+
+def plan_notes(plan: Plan) -> list[Note]:
+    """Return each note once, in the terminal's order."""
+    in_sections = [line for section in system_sections(plan) for line in (section.result, *section.text)]
+    found = [
+        *(Note("", warning) for warning in plan.input_warnings),  # they concern flags and files
+        *search_warnings(plan),
+        *ranking_notes(plan),
+        *settings_notes(plan),
+        *notes_among(in_sections),
+    ]
+    return [*dict.fromkeys(found)]
+
+
+def search_warnings(plan: Plan) -> list[Note]:
+    """Return the warnings that precede the advice, because they put all of it in doubt."""
+    warnings = []
+    if plan.violations:
+        warnings.append(f"VIOLATED in the simulations: {', '.join(plan.violations)}.")
+    if skipped := plan.unmeasured:
+        listed = ", ".join(skipped[:MAX_LISTED_SITES])
+        more = f" and {len(skipped) - MAX_LISTED_SITES:,} more" if len(skipped) > MAX_LISTED_SITES else ""
+        warnings.append(f"Not considered for replicas because RTTs are missing: {listed}{more}.")
+    return as_notes(warnings)

@@ -1,0 +1,99 @@
+"""Every output of a plan has the same notes."""
+
+import html
+import json
+import re
+from pathlib import Path
+
+import pytest
+from blank_figures import skip_rendering
+from click.testing import CliRunner
+from msgspec.structs import replace
+
+from consensus_bench.api import planning
+from consensus_bench.cli.plan import command
+from consensus_bench.experiments.placement.results import Validation
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.report.placement.folder import PlanFolder
+
+PINGS = "source,destination,rtt_ms\na,b,60\na,c,80\nb,c,90\nb,lonely,10\n"
+PLAN = "--topology pings.csv --users a=3,c --replicas 3 --jobs 1 --out out"
+
+
+def plain(text):
+    return " ".join(html.unescape(re.sub(r"<[^>]+>", "", text)).split())
+
+
+@pytest.fixture
+def planned(tmp_path, monkeypatch, caplog):
+    """Runs the command, and returns its result and all that it printed or logged."""
+    monkeypatch.chdir(tmp_path)
+    skip_rendering(monkeypatch)
+    for count in ("system_downtime._TRIALS", "simulate.CRASHES", "failure_trials._ELECTION_TRIALS"):
+        monkeypatch.setattr(f"consensus_bench.experiments.placement.{count}", 2)
+    Path("pings.csv").write_text(PINGS)
+    warn_once.cache_clear()
+    results = []
+    run_plan = planning.run_plan
+
+    def kept(*arguments):
+        results.append(run_plan(*arguments))
+        return results[-1]
+
+    def run(flags):
+        printed = CliRunner().invoke(command, f"{PLAN} {flags}".split(), catch_exceptions=False)
+        return results[-1], printed.output + caplog.text
+
+    monkeypatch.setattr(planning, "run_plan", kept)
+    return run
+
+
+@pytest.mark.parametrize(
+    ("flags", "warned", "noted"),
+    [
+        ("--no-proof --system etcd --read-percent 50 --read-by lease", ["no lease"], ["index reads", "rotates"]),
+        ("--no-proof --system consul --route direct --details", ["90 ms"], ["agents", "directly"]),
+        ("--no-proof --system cockroachdb", [], ["no preset"]),
+        ("--no-proof --read-percent 50 --read-by local", [], ["stale", "EPaxos", "minimums"]),
+        pytest.param("--system vault --rate 20", ["90 ms", "No price"], ["3.0 s", "activate"], marks=pytest.mark.slow),
+    ],
+)
+def test_each_note_is_in_every_output(flags, warned, noted, planned):
+    result, terminal = planned(flags)
+    data = json.loads(Path("out/plan.json").read_bytes())
+    facts = " ".join(each["fact"] for each in data["notes"])
+    assert len(data["warnings"]) == 1 + len(warned)
+    assert [word for word in ["lonely", *warned] if word not in " ".join(data["warnings"])] == []
+    assert [word for word in noted if word not in facts] == []
+    assert not any("--" in note.fact for note in result.notes)
+
+    folder = PlanFolder(result.folder)
+    assert {(note, note.kind) for note in folder.notes} == {(note, note.kind) for note in result.notes}
+    page = Path("out/plan.html").read_text(encoding="utf-8")
+    uncollapsed = [re.sub(r"(?s)<(details|script).*?</\1>", "", each) for each in (page, result._repr_html_())]
+    for output in map(plain, [terminal, *uncollapsed, folder._repr_html_()]):
+        assert [note for note in result.notes if plain(note) not in output] == []
+
+
+def test_a_violation_is_a_warning(planned):
+    result, _ = planned("--no-proof")
+    result = replace(result, plan=replace(result.plan, validations=[Validation(1, 1, 1, ("agreement",))]))
+    assert "agreement" in result.to_dict()["warnings"][0]
+
+
+@pytest.mark.parametrize("protocols", ["raft,multi-paxos", "multi-paxos,raft"])
+def test_the_ranking_names_each_protocol_in_either_order(protocols, planned):
+    _, terminal = planned(f"--no-proof --protocols {protocols}")
+    ranking = re.search(r'(?s)<section id="ranking">.*?</section>', Path("out/plan.html").read_text(encoding="utf-8"))
+    for output in (terminal, ranking[0]):
+        assert "1. Raft" in output
+        assert "Multi-Paxos" in output
+
+
+def test_each_row_has_the_mean_of_etcds_default_client(planned):
+    result, terminal = planned("--no-proof --system etcd --today a,a,b")
+    data = result.to_dict()
+    from_a = (0 + 120 + 160) / 3  # to the leader in a, through each member
+    from_c = (80 + 150 + 80) / 3
+    assert data["plans"][0]["default_client_mean_ms"] == pytest.approx(60 + (3 * from_a + from_c) / 4)
+    assert re.findall(r"failure +\d+ ms +(\d+) ms", terminal) == ["156", "57"]
