@@ -30,6 +30,7 @@ from consensus_bench.contract import (
     ns,
 )
 from consensus_bench.contract.errors import HostError
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.contract.values import FRAME_BYTES
 from consensus_bench.hosted import wire
@@ -326,7 +327,7 @@ class Hosted(Replica):
             if (is_new and responds) or command in self._waiting:
                 self._waiting.pop(command, None)
                 ctx.answer(command)
-        every = getattr(self.options, "snapshot_every", 0)
+        every = option_value(self.options, "snapshot_every", 0)
         if every and self._applied >= max(self._disk.snapshot_at, self._snapshot_due) + every:
             self._images[self._applied] = self._sessions.image()
             self._snapshot_due = self._applied

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.metrics.breakdown import Breakdown, breakdown
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.latency import NS_PER_S, Window, column, latency_curve, latency_samples, pooled
@@ -310,7 +311,7 @@ class ComparisonFolder:
         """Return the RTT to the nearest replica that can answer a read alone, or infinity if reads need a quorum."""
         manifest = self.recorded
         topology = self.recorded.topology
-        mode = manifest.options_of(protocol).get("reads")
+        mode = option_value(manifest.options_of(protocol), "reads", "")
         leader = manifest.leaders.get(protocol)
         if mode == "local":
             servers = manifest.serving_sites
@@ -379,7 +380,7 @@ def own_floors(bounds: Frame) -> Series:
 
 def bounds_of_each_operation(run: ComparisonFolder) -> Frame:
     """Return ``run.bounds`` without the closed forms that are means over groups, and so fit no single operation."""
-    grouped = [label for label in run.protocols if run.recorded.options_of(label).get("groups", 1) != 1]
+    grouped = [label for label in run.protocols if option_value(run.recorded.options_of(label), "groups", 1) != 1]
     return run.bounds.assign(bound_ms=run.bounds["bound_ms"].mask(run.bounds["protocol"].isin(grouped)))
 
 

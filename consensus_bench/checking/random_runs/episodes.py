@@ -28,6 +28,7 @@ from consensus_bench.checking.random_runs.faults import EpisodeFaults, Load
 from consensus_bench.checking.random_runs.group_run import JUMP_NS
 from consensus_bench.checking.random_runs.random_run import STEP_NS
 from consensus_bench.contract import Cluster, HandOver, ReplicaId, TimerName, ns
+from consensus_bench.contract.options import option_value
 
 Turns: TypeAlias = tuple[tuple[int, int], ...]
 
@@ -120,7 +121,7 @@ class Episodes(CompetingRecoveries, CrashAtResponse):
         random = self.random
         storylines = self._has_storylines
         self._echoes = random.choice((0.2, 0.8)) if storylines else 0.0
-        compacts = not self.is_leaderless and getattr(self.options, "snapshot_every", 0) > 0
+        compacts = not self.is_leaderless and option_value(self.options, "snapshot_every", 0) > 0
         triggers: tuple[tuple[Callable[[], bool], float], ...] = (
             (self._request, faults.request),
             (self._retry, faults.retry),

@@ -25,6 +25,7 @@ from consensus_bench.checking.random_runs.group_run import GroupRun
 from consensus_bench.checking.random_runs.message_archive import ballot_of
 from consensus_bench.checking.random_runs.random_run import MAX_DAMAGED_DISKS
 from consensus_bench.contract import HandOver, ReplicaId, Snapshot, View
+from consensus_bench.contract.options import option_value
 
 _MAX_TIMEOUTS: Final = 16
 """How often a replica's timers may fire before it must react. A recovery can take a dozen timeouts to start."""
@@ -127,7 +128,7 @@ class Storylines(GroupRun):
         self._hand_request(leader)  # reveals which followers lag, so that they catch up first
         self.relay(2 * MAX_ROUNDS)
         self.defer_all()
-        commands = 2 * min(getattr(self.options, "snapshot_every", 1), 3) + 1
+        commands = 2 * min(option_value(self.options, "snapshot_every", 1), 3) + 1
         head = self._burst(leader, commands)
         tail = self._burst(leader, random.randint(1, 2), orders=random.random() < _TAIL_RECONFIGURES)
         if random.random() < _DEPOSED:

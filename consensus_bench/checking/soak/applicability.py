@@ -10,6 +10,7 @@ from consensus_bench.checking.soak.faults import changes_members
 from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER, ONE_WAY_CUTS
 from consensus_bench.checking.soak.scenarios import read_modes
 from consensus_bench.contract import Replica
+from consensus_bench.contract.options import accepts_option
 
 GUARDS: Final[dict[str, Any]] = {"pre_vote": True, "check_quorum": True}
 """The options without which a leader-based protocol need not survive a partial partition."""
@@ -22,15 +23,15 @@ class _Need(NamedTuple):
     is_met: Callable[[type[Replica]], bool]
 
 
-def _has_options(protocol: type[Replica], *names: str) -> bool:
-    return set(names) <= set(protocol.options_type.__struct_fields__)
+def _has_options(protocol: type[Replica], value: object, *names: str) -> bool:
+    return all(accepts_option(protocol.options_type, name, value) for name in names)
 
 
 _ADOPTS: Final = _Need("adopts", lambda protocol: bool(protocol.adopts))
 _GRAPH: Final = _Need('decides = "graph"', lambda protocol: protocol.decides == "graph")
 _GUARDED: Final = _Need(
     "the options pre_vote and check_quorum",
-    lambda protocol: not protocol.has_leader or _has_options(protocol, *GUARDS),
+    lambda protocol: not protocol.has_leader or _has_options(protocol, True, *GUARDS),
 )
 _LEADER: Final = _Need("a leader", lambda protocol: protocol.has_leader)
 _LEADERLESS: Final = _Need("has_leader = False", lambda protocol: not protocol.has_leader)
@@ -40,7 +41,7 @@ _READ_INDEX: Final = _Need('the option reads = "index"', lambda protocol: "index
 _READ_MODES: Final = _Need("several values of the option reads", lambda protocol: len(read_modes(protocol)) > 1)
 """Other protocols may drop requests at a failover and rely on client retries."""
 _REPAIRS: Final = _Need("repairs_disks = True", lambda protocol: protocol.repairs_disks)
-_SNAPSHOTS: Final = _Need("the option snapshot_every", lambda protocol: _has_options(protocol, "snapshot_every"))
+_SNAPSHOTS: Final = _Need("the option snapshot_every", lambda protocol: _has_options(protocol, 2, "snapshot_every"))
 _UNHOSTED: Final = _Need("a Python class in place of the host", lambda protocol: not protocol.host_spec)
 """A host cannot limit its messages by size, because its payloads omit the values (docs/hosts.md#limits)."""
 

@@ -12,6 +12,7 @@ import msgspec
 
 from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Options, ns
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.latency import column, rounded
@@ -106,7 +107,7 @@ def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, tab
     options = world.options
     faulty = [] if scenario.name == ONE_WAY_CUTS else fault.target.rpartition(">")[2].split(",")
     low, high = map(ns, options.election_timeout_ms)
-    batching = 2 * ns(getattr(options, "batch_ms", 0.0))
+    batching = 2 * ns(option_value(options, "batch_ms", 0.0))
     failover = (2 + _split_votes(world)) * high + _FAILOVER_RTTS * world.rtt_ns() + batching
     limits = [(0, failover)]
     leads = scenario.leader in faulty and world.protocol.has_leader

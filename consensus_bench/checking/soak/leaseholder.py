@@ -20,6 +20,7 @@ from consensus_bench import contract
 from consensus_bench.checking.soak.faults import changes_members
 from consensus_bench.checking.soak.scenarios import MEMBERS_CHANGED, Fixed, accepts
 from consensus_bench.contract import Replica
+from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.experiments.config.roles import has_role
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.simulation.faults import AnyFault
@@ -106,7 +107,7 @@ def _options(protocol: type[Replica], drawn: dict[str, Any], fixed: Fixed, size:
         "heartbeat_ms": round(_HEARTBEAT * low, 3),
         "retry_ms": round(2 * _HEARTBEAT * low, 3),
     }
-    options = {name: value for name, value in (drawn | required).items() if name in known} | fixed.options
+    options = accepted_options(protocol.options_type, drawn | required) | fixed.options
 
     def vary(probability: float, **values: Any) -> bool:
         """Sometimes set these options, provided that the protocol has and accepts them."""
@@ -128,12 +129,12 @@ def _options(protocol: type[Replica], drawn: dict[str, Any], fixed: Fixed, size:
         if not vary(0.4, phase1_quorum=phase1, phase2_quorum=size + 1 - phase1):
             vary(0.4, first_members=_FIRST_MEMBERS)
     role = random.choice(("learners", "witnesses"))
-    if size > _FIRST_MEMBERS and has_role(protocol, role) and not options.get("first_members"):
+    if size > _FIRST_MEMBERS and has_role(protocol, role) and not option_value(options, "first_members", 0):
         vary(0.4, **{role: (size - 1,)})
     if has_role(protocol, "preferred_leaders"):
         vary(0.1, preferred_leaders=(1,))
 
-    patient = options.get("first_members") or 1
+    patient = option_value(options, "first_members", 0) or 1
     ranges = (2 * low, 2 * high) * patient + (low, high) * (size - patient)
     if "election_timeout_ms" not in fixed.options:
         vary(0.6 if patient > 1 else 0.2, replica_timeouts_ms=ranges)
@@ -155,13 +156,13 @@ class _Script:
 
         self.options = options
         self.timeout_ms: float = options["election_timeout_ms"][0]
-        lease_ms = options.get("lease_ms", getattr(protocol.options_type(), "lease_ms", 0.0))
+        lease_ms = option_value(options, "lease_ms", float(option_value(protocol.options_type(), "lease_ms", 0.0)))
         self.promise: float = max(lease_ms / self.timeout_ms, 1.0)
         """How long a follower's grant, or else its timer, keeps it from electing another leader."""
         self.failover: float = self.promise + options["election_timeout_ms"][1] / self.timeout_ms - 1
         """The time by which a successor is normally elected."""
         self.has_flexible_quorums = bool(options.get("phase1_quorum"))
-        has_spares = bool(options.get("first_members"))
+        has_spares = bool(option_value(options, "first_members", 0))
         self.changes_members = changes_members(protocol) and (has_spares or random.random() < 0.2)
         self.may_lose_disk = protocol.repairs_disks and not self.changes_members
 
@@ -176,7 +177,7 @@ class _Script:
             episodes.append(self.cut_at_election)
         episodes = random.sample(episodes, _EPISODES if can_transfer else 1)
         if self.changes_members:
-            episodes[0] = self.replaced_members if self.options.get("first_members") else self.removal
+            episodes[0] = self.replaced_members if option_value(self.options, "first_members", 0) else self.removal
 
         self.draw_clocks()
         for number, episode in enumerate(episodes):
@@ -192,7 +193,7 @@ class _Script:
 
     def draw_clocks(self) -> None:
         """Give the holder the slowest clock that a drawn or fixed bound allows. Sometimes add a constant offset."""
-        bound = min(self.options.get("clock_drift_bound", 0), 1)
+        bound = min(option_value(self.options, "clock_drift_bound", 0.0), 1)
         ppm = float(int(0.98e6 * bound / (2 + bound)))  # the ratio of the rates is just below 1 + bound
         if ppm:
             self.faults.append(ClockDrift(target=self.holder, at="0 s", ppm=-ppm))

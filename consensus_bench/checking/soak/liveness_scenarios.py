@@ -40,6 +40,7 @@ from consensus_bench.checking.soak.scenarios import (
     with_correct_clocks,
 )
 from consensus_bench.checking.soak.world import BOUND_S
+from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import display_name, find_protocol
 from consensus_bench.experiments.config.roles import has_role
 from consensus_bench.experiments.config.scenario import Scenario
@@ -154,7 +155,6 @@ class _ScenarioBuilder:
             return None
         if options["reads"] == "lease":
             options.setdefault("lease_ms", options["election_timeout_ms"][0])
-        known = self.protocol.options_type.__struct_fields__
         return msgspec.structs.replace(
             self.base,
             sites=self.sites,
@@ -167,7 +167,7 @@ class _ScenarioBuilder:
             jitter=self.random.choice(("none", "lognormal:0.02")),
             duration=round((FAULT_RTTS + rtts) * self.rtt_ms / 1000, 3),
             client_timeout_ms=client_timeout_ms or 4 * high,
-            options={self.label: {name: value for name, value in options.items() if name in known}},
+            options={self.label: accepted_options(self.protocol.options_type, options)},
             faults=tuple(faults),
         )
 
@@ -206,11 +206,10 @@ def _leases(builder: _ScenarioBuilder) -> Scenario | None:
     base = builder.base
     options = base.options[builder.label]
     leases = {"reads": "lease", "check_quorum": True, "lease_ms": 4 * float(options["heartbeat_ms"])}
-    known = builder.protocol.options_type.__struct_fields__
     return msgspec.structs.replace(
         base,
         workload=msgspec.structs.replace(base.workload, reads=0.6, swaps=0.2),
-        options={builder.label: options | {name: value for name, value in leases.items() if name in known}},
+        options={builder.label: options | accepted_options(builder.protocol.options_type, leases)},
         faults=with_correct_clocks(base.faults),
     )
 
@@ -485,7 +484,7 @@ def _with_roles(scenario: Scenario, builder: _ScenarioBuilder) -> Scenario:
     drawn = {"witnesses": witnesses, "learners": [len(sites)] if builder.spare else [], "preferred_leaders": preferred}
     roles = {role: tuple(drawn[role]) for role in drawn if has_role(builder.protocol, role) and random.random() < 0.3}
     added = (random.choice(builder.spare),) if roles.get("learners") else ()
-    if added and (timeouts_ms := options.get("replica_timeouts_ms")):
+    if added and (timeouts_ms := option_value(options, "replica_timeouts_ms", ())):
         options = options | {"replica_timeouts_ms": (*timeouts_ms, *options["election_timeout_ms"])}
     return msgspec.structs.replace(
         scenario,

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from consensus_bench.checking.soak.faults import Timing
 from consensus_bench.contract import Replica
+from consensus_bench.contract.options import accepted_options, accepts_option
 from consensus_bench.simulation.randomness import plain_stream
 
 _VARIED: Final = 0.3
@@ -27,9 +28,8 @@ def draw_raft_options(protocol: type[Replica], seed: int, timing: Timing) -> dic
     if protocol.host_spec:
         return {}
     random = plain_stream(seed, "soak", "raft options")
-    known = protocol.options_type.__struct_fields__
     is_varied = random.random() < _VARIED
-    options = {name: value for name, value in _drawn(random, timing).items() if name in known}
+    options = accepted_options(protocol.options_type, _drawn(random, timing))
     if options and not is_varied:
         defaults = protocol.options_type()
         options = {name: getattr(defaults, name) for name in options}
@@ -40,7 +40,7 @@ def draw_raft_options(protocol: type[Replica], seed: int, timing: Timing) -> dic
 
 def draw_timeouts(protocol: type[Replica], seed: int, size: int, timeout_ms: Sequence[float]) -> dict[str, Any]:
     """Return the option ``replica_timeouts_ms``, if ``protocol`` has it. Some seeds lengthen some timeouts."""
-    if "replica_timeouts_ms" not in protocol.options_type.__struct_fields__:
+    if not accepts_option(protocol.options_type, "replica_timeouts_ms", (0.5,)):
         return {}
     random = plain_stream(seed, "soak", "timeouts")
     factors = [random.choice(_TIMEOUT_FACTORS) for _ in range(size)] if random.random() < _UNEQUAL else []

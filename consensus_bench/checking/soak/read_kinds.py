@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER
 from consensus_bench.checking.soak.scenarios import read_modes
 from consensus_bench.contract import Options, Replica
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
@@ -32,7 +33,7 @@ def served_kinds(scenario: Scenario, options: Options, table: Table) -> frozense
     answered_gets = (column(table, "kind") == KIND_CODES["get"]) & (column(table, "answered_ns") != NEVER)
     if not answered_gets.any():
         return frozenset()
-    kind = _name(getattr(options, "reads", "log"), getattr(options, "follower_reads", False))
+    kind = _name(option_value(options, "reads", "log"), getattr(options, "follower_reads", False))
     return frozenset({kind, _AT_ISOLATED_LEADER} if scenario.name == ISOLATED_LEASEHOLDER else {kind})
 
 

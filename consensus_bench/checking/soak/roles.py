@@ -7,6 +7,7 @@ from random import Random
 from typing import Any, Final
 
 from consensus_bench.contract import Options, View
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import replicas_in
 from consensus_bench.contract.text import explain
 from consensus_bench.topology.closed_forms import Roles, majority
@@ -38,20 +39,26 @@ def fit_roles(options: dict[str, Any], fixed: Collection[str], size: int) -> Non
         return list(replicas_in(options, role))
 
     def has_leader() -> bool:
-        return not set(range(options.get("first_members") or size)) <= {*given("witnesses"), *given("learners")}
+        return not set(range(option_value(options, "first_members", 0) or size)) <= {
+            *given("witnesses"),
+            *given("learners"),
+        }
 
     taken = {replica for role in ROLES if role in fixed for replica in given(role)}
     for role in ROLES:
         adjust(role, tuple(replica for replica in given(role) if replica not in taken))
     if "phase1_quorum" in fixed or "phase2_quorum" in fixed:
         adjust("learners", ())
-    if min(given("learners"), default=size) < options.get("first_members", 0) or not has_leader():
+    if min(given("learners"), default=size) < option_value(options, "first_members", 0) or not has_leader():
         adjust("first_members", 0)
-    adjust("learners", tuple(replica for replica in given("learners") if replica >= options.get("first_members", 0)))
+    adjust(
+        "learners",
+        tuple(replica for replica in given("learners") if replica >= option_value(options, "first_members", 0)),
+    )
     if not has_leader():
         adjust("witnesses", ())
         adjust("learners", ())
-    if given("learners") and options.get("phase1_quorum"):
+    if given("learners") and option_value(options, "phase1_quorum", 0):
         voters = size - len(given("learners"))
         adjust("phase1_quorum", max(1, min(options["phase1_quorum"], voters)))
         adjust("phase2_quorum", voters + 1 - options["phase1_quorum"])
@@ -59,7 +66,7 @@ def fit_roles(options: dict[str, Any], fixed: Collection[str], size: int) -> Non
 
 def may_lead(options: Mapping[str, Any], replica: int) -> bool:
     """Whether ``replica`` is a full voter at the start."""
-    is_member = replica < (options.get("first_members") or replica + 1)
+    is_member = replica < (option_value(options, "first_members", 0) or replica + 1)
     return is_member and replica not in (*replicas_in(options, "witnesses"), *replicas_in(options, "learners"))
 
 
@@ -76,7 +83,7 @@ def wrong_leader(options: Options, size: int, views: Mapping[int, View]) -> str:
     members = (latest if leader is None else views[leader]).members
     voters = [me for me in roles.voters(range(size)) if not members or members[-1] >> me & 1]
     able = [me for me in voters if me in views]
-    quorums = (getattr(options, name, 0) or majority(len(voters)) for name in ("phase1_quorum", "phase2_quorum"))
+    quorums = (option_value(options, name, 0) or majority(len(voters)) for name in ("phase1_quorum", "phase2_quorum"))
     preferred = [me for me in roles.preferred_leaders if me in able]
     wanted = preferred[:1] or roles.full_voters(able)
     if leader in wanted or not wanted or len(able) < max(quorums):

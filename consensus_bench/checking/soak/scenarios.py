@@ -29,6 +29,7 @@ from consensus_bench.checking.soak.raft_options import draw_raft_options, draw_t
 from consensus_bench.checking.soak.roles import draw_roles, fit_roles, may_lead
 from consensus_bench.checking.soak.world import BOUND_S
 from consensus_bench.contract import ConfigError, Replica
+from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import (
     display_name,
     find_protocol,
@@ -328,7 +329,7 @@ def _workload(draw: Random, sites: int, duration_s: float, rtt_ms: float, option
             changes |= {"name": keys, "keys": keys, "records": draw.randint(1, 12), "hot_keys": 1}
     if draw.random() < 0.25:
         # At most ``window`` commands are in flight, for up to three round trips each. A higher rate causes overload.
-        most = 1000 * int(options.get("window", 10_000)) / (3 * rtt_ms)
+        most = 1000 * int(option_value(options, "window", 10_000.0)) / (3 * rtt_ms)
         return Workload(**changes, rate=round(min(most, math.exp(draw.uniform(math.log(10), math.log(120)))), 1))
     think_ms = max(5.0, 1000 * clients * sites * duration_s / MAX_OPERATIONS - rtt_ms)
     return Workload(**changes, think_ms=round(think_ms * draw.choice((1.0, 1.0, 2.0)), 1))
@@ -378,7 +379,7 @@ def _options(protocol: type[Replica], draw: Random, size: int, timing: Timing) -
     known = protocol.options_type.__struct_fields__
     if "max_behind" in known and not protocol.host_spec:  # drawn only here, so that other protocols' seeds stay valid
         drawn["max_behind"] = draw.choice((256, 256, 2, 0))
-    return {name: value for name, value in drawn.items() if name in known} | draw_varied(protocol, draw, size)
+    return accepted_options(protocol.options_type, drawn) | draw_varied(protocol, draw, size)
 
 
 def _roles(protocol: type[Replica], draw: Random, size: int) -> dict[str, Any]:
@@ -392,7 +393,7 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
     def adjust(**values: Any) -> None:
         options.update({name: value for name, value in values.items() if name in drawn and name not in fixed})
 
-    if {"window", "batch_size"} <= options.keys():  # a batch must fit in the window
+    if all(isinstance(options.get(name), int) for name in ("window", "batch_size")):  # a batch must fit in the window
         adjust(batch_size=max(1, min(int(options["batch_size"]), int(options["window"]))))
         adjust(window=max(int(options["window"]), int(options["batch_size"])))
     if "election_timeout_ms" in fixed:
@@ -401,16 +402,16 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
     voters = size - len(replicas_in(options, "learners"))
     for one, other in (("phase1_quorum", "phase2_quorum"), ("phase2_quorum", "phase1_quorum")):
         if one in fixed and other in drawn and not fixed.get("unsafe_quorums"):  # quorums must intersect
-            needed = voters + 1 - (fixed[one] or majority(voters))
-            if not needed <= (options[other] or majority(voters)) <= voters:
+            needed = voters + 1 - (option_value(fixed, one, 0) or majority(voters))
+            if not needed <= (option_value(options, other, 0) or majority(voters)) <= voters:
                 adjust(**{other: needed})
     if fixed.get("toq") or fixed.get("unsafe_any_quorum"):
         adjust(rules="sosp13")
-    if options.get("rules") != "sosp13" or fixed.get("batch_size", 1) > 1:
+    if options.get("rules") != "sosp13" or option_value(fixed, "batch_size", 1) > 1:
         adjust(toq=False)
     if not options.get("toq"):
         adjust(toq_slack_ms=4.0)
-    if options.get("toq") and options.get("batch_size", 1) > 1:
+    if options.get("toq") and option_value(options, "batch_size", 1) > 1:
         adjust(batch_size=1, batch_ms=0.0)
     if options.get("reads") == "lease":
         adjust(check_quorum=True)
@@ -420,7 +421,8 @@ def _with_fixed(drawn: dict[str, Any], fixed: dict[str, Any], size: int) -> dict
 @cache
 def read_modes(protocol: type[Replica]) -> tuple[str, ...]:
     """Return the allowed values of the protocol's ``reads`` option."""
-    return get_args(get_type_hints(protocol.options_type).get("reads")) or ("log",)
+    values = get_args(get_type_hints(protocol.options_type).get("reads"))
+    return tuple(value for value in values if isinstance(value, str)) or ("log",)
 
 
 def _reads(protocol: type[Replica], drawn: float) -> str:

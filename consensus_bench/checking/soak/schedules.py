@@ -21,6 +21,7 @@ from consensus_bench.checking.random_runs.random_run import ScheduleViolated
 from consensus_bench.checking.random_runs.splits import Splits
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.scenarios import Fixed, draw_options
+from consensus_bench.contract.options import accepts_option
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.config.scenario import MAX_SEED, Scenario
 from consensus_bench.experiments.runs.runner import Stopped
@@ -79,7 +80,7 @@ def campaign(spec: str, sizes: Sequence[int], settings: dict[str, Any], runs: in
         options = dict(settings)
         if random.random() < VARIED:
             options = draw_options(protocol, random.randint(0, MAX_SEED), size, settings)
-        if "snapshot_every" in protocol.options_type.__struct_fields__ and "snapshot_every" not in settings:
+        if accepts_option(protocol.options_type, "snapshot_every", 2) and "snapshot_every" not in settings:
             options["snapshot_every"] = random.choice(SNAPSHOTS) if random.random() < TAKES_SNAPSHOTS else 0
         return Episodes(protocol, make_options(protocol, options, size), size, random.getrandbits(SEED_BITS))
 

@@ -9,6 +9,7 @@ from typing import Final
 from consensus_bench.checking.soak.roles import ROLES, wrong_leader
 from consensus_bench.contract import CORRUPT, LOST, Message, Position, PropertyViolated, ns
 from consensus_bench.contract.errors import position_of
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import replicas_in
 from consensus_bench.simulation.events import NORMAL, Alarm
 from consensus_bench.simulation.faults.disk import NEVER_NS
@@ -146,7 +147,7 @@ class SoakWorld(World):
 
     def _catch_up_ns(self) -> int:
         """Return the time to replicate all operations so far at one ``window`` of entries per round trip."""
-        window = getattr(self.options, "window", 0)
+        window = option_value(self.options, "window", 0.0)
         return len(self.operations) * self.rtt_ns() // window if window else 0
 
     def rtt_ns(self) -> int:

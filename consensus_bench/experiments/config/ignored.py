@@ -14,6 +14,7 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads.sources import parse_workload, source_table
+from consensus_bench.simulation.faults.effects import Diagnosis
 from consensus_bench.simulation.groups.layout import GROUP_OPTIONS, Layout
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
@@ -74,6 +75,15 @@ def warn_of(sentences: Iterable[str]) -> None:
     """Print each sentence as a warning."""
     for sentence in sentences:
         warn_once(sentence)
+
+
+def warn_of_tiny_timeouts(diagnoses: Iterable[Diagnosis]) -> list[str]:
+    """Print and return a warning for each user process that seems to count time in another unit."""
+    names = dict.fromkeys(name for each in diagnoses for name in each.tiny_timeouts)
+    hint = "time is in nanoseconds, so use sim.seconds() or sim.milliseconds()"
+    sentences = [f"process {name} waits for less than 1 µs: {hint}" for name in names]
+    warn_of(sentences)
+    return sentences
 
 
 def for_manifest(sentences: Iterable[str]) -> dict[str, list[str]]:

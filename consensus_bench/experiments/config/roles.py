@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
 from consensus_bench.contract import ConfigError, Options, Replica
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS, type_hints
 from consensus_bench.simulation.faults.kinds import Fault, HandOver
 from consensus_bench.simulation.faults.parsing import fault_line
@@ -131,7 +132,7 @@ def roles_in(protocol: type[Replica], options: Options) -> Roles:
 
 def with_non_members(roles: Roles, options: Options, size: int) -> Roles:
     """Add the replicas that the option ``first_members`` leaves out. They are learners until a membership change."""
-    members = getattr(options, "first_members", 0)
+    members = option_value(options, "first_members", 0)
     others = range(members, size) if members and type(members) is int else ()
     return roles._replace(learners=tuple(sorted({*roles.learners, *others})))
 

@@ -9,6 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.options import accepted_options
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 from consensus_bench.experiments.config.contradictions import warn_of_contradictions
 from consensus_bench.experiments.config.toml import to_toml
@@ -157,7 +158,6 @@ def one_way_bounds(text: str) -> Range:
 def _options(e: Elections, size: int) -> dict[str, Any]:
     refuse_hosted(e.protocol, "elections")
     protocol = find_protocol(e.protocol)
-    known = protocol.options_type.__struct_fields__
     if not protocol.has_leader:
         raise ConfigError(f"--protocol {e.protocol}: has no leader to elect; choose raft or multi-paxos")
     if "election_timeout_ms" in e.options:
@@ -165,7 +165,7 @@ def _options(e: Elections, size: int) -> dict[str, Any]:
     if e.options.get("replica_timeouts_ms"):
         raise ConfigError("--set replica_timeouts_ms: elections gives all servers one timeout; use failover")
     low, high = e.election_timeout
-    basic = {name: value for name, value in BASIC.items() if name in known}
+    basic = accepted_options(protocol.options_type, BASIC)
     options = {**basic, "heartbeat_ms": low / 2, **e.options, "election_timeout_ms": (low, high)}
     complete: dict[str, Any] = msgspec.to_builtins(make_options(protocol, options, size))
     return complete

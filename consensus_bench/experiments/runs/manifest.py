@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
@@ -14,7 +14,7 @@ import msgspec
 from consensus_bench.experiments.config.catalogue import about, fault_meanings
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.fault_support import unsupported_faults
-from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings
+from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.roles import combined, why_missing
 from consensus_bench.experiments.config.run_list import Run, conflict_levels, load_levels
@@ -23,6 +23,7 @@ from consensus_bench.experiments.metrics.plausibility import jitter_cv
 from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.provenance import trace_manifest
 from consensus_bench.experiments.runs.run_folder import RunFolder
+from consensus_bench.simulation.faults.effects import Diagnosis
 from consensus_bench.topology import Topology
 
 SCENARIO_FILE: Final = "scenario.toml"
@@ -94,7 +95,7 @@ def manifest_of(
     leader_shares = _leader_shares(setup, runs, results)
     if leader_shares:
         manifest["leader_shares"] = leader_shares
-    manifest |= manifest_settings(setup)
+    manifest |= manifest_settings(setup, [each.numbers.diagnosis for each in results.values() if each.numbers])
 
     levels = {run.level for run in runs if run.purpose == "load" and run.level}
     manifest["load_levels"] = sorted(levels) if levels else None
@@ -174,9 +175,10 @@ def _roles(setup: Setup) -> dict[str, Any]:
     }
 
 
-def manifest_settings(setup: Setup) -> dict[str, Any]:
+def manifest_settings(setup: Setup, diagnoses: Iterable[Diagnosis] = ()) -> dict[str, Any]:
     """Return the settings for a manifest, including those that were chosen automatically."""
     scenario = setup.scenario
+    ignored = [*ignored_settings(setup).values(), *unsupported_faults(scenario, setup.entries)]
     return {
         "seeds": scenario.seeds,
         **_protocol_settings(setup),
@@ -186,7 +188,7 @@ def manifest_settings(setup: Setup) -> dict[str, Any]:
         **_jitter_settings(setup),
         "fault_kinds": fault_meanings(),
         **_workload_settings(setup),
-        **for_manifest([*ignored_settings(setup).values(), *unsupported_faults(scenario, setup.entries)]),
+        **for_manifest([*ignored, *warn_of_tiny_timeouts(diagnoses)]),
         "load_levels": load_levels(setup) or None,
         "conflict_levels": conflict_levels(setup) or None,
     }

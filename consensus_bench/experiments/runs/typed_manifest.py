@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from contextlib import suppress
-from types import SimpleNamespace
 from typing import Any, Final, TypeAlias
 
 import msgspec
 
 from consensus_bench.contract import ConfigError, Replica, readable_error
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.text import Explained
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
@@ -299,9 +298,8 @@ def _undeclared(manifest: Manifest) -> dict[str, Any]:
     """Infer the declarations for a release without them. Only EPaxos had the option ``toq``."""
     tolerates = {}
     for label, options in manifest.options.items():
-        with suppress(TypeError):  # a user's protocol has an option of the same name
-            size = options.get("group_size") or len(manifest.sites)
-            tolerates[label] = Replica.tolerates(size, SimpleNamespace(**options))
+        size = option_value(options, "group_size", 0) or len(manifest.sites)
+        tolerates[label] = Replica.tolerates(size, options)
     leaderless = [label for label, options in manifest.options.items() if "toq" in options]
     return {"leaderless": leaderless, "tolerates": tolerates}
 

@@ -12,11 +12,12 @@ from typing import Any, Final, Protocol, TypeAlias
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import display_name, find_protocol, make_options, user_digest
 from consensus_bench.experiments.comparison.scorecard import has_unanswered, leader_changes
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.fault_support import unsupported_faults
-from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings
+from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.experiments.config.resolve import Setup, split_entry
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
@@ -169,6 +170,7 @@ class Simulation(msgspec.Struct, frozen=True):
             warn_once("a study does not store the metrics that processes record; use compare for those")
         if result.numbers is None:
             return [], result.checks
+        warn_of_tiny_timeouts([result.numbers.diagnosis])
         cause = result.numbers.diagnosis.cause if has_unanswered(result) else None
         faults = "; ".join(injected_faults(result.numbers.faults, self.run.settings)) or None
         has_leader = find_protocol(self.run.settings.protocol).has_leader
@@ -273,7 +275,7 @@ class CapacitySearch(msgspec.Struct, frozen=True):
 
         size = len(self.search.setup.sites)
         tolerated = self.search.entry.tolerates(size)
-        read_mode = getattr(self.search.entry.all_options(size), "reads", None)
+        read_mode = option_value(self.search.entry.all_options(size), "reads", "") or None
         local_reads = self.search.setup.workload.reads > 0 and read_mode == "local"
         up_to_date = None if findings.only_stopped_replicas_lag else all_up_to_date([findings])
         evidence = (*capacity_range(findings), up_to_date, int(local_reads))

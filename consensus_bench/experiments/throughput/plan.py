@@ -13,6 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.experiments.config.entries import ProtocolEntry
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import (
@@ -139,7 +140,7 @@ class Search(msgspec.Struct, frozen=True):
 
     @property
     def _reads(self) -> str:
-        return getattr(self.entry.all_options(len(self.setup.sites)), "reads", "log")
+        return str(option_value(self.entry.all_options(len(self.setup.sites)), "reads", "log"))
 
     def fill_ms(self, ops: float) -> float:
         """Return the time in which batches fill at the total rate ``ops``."""
@@ -178,7 +179,8 @@ class Search(msgspec.Struct, frozen=True):
 
     def option(self, name: str, default: float) -> float:
         """Return the option's value, or ``default`` if the value is 0 or the protocol has no such option."""
-        return getattr(self.entry.all_options(len(self.setup.sites)), name, None) or default
+        unset = False if isinstance(default, bool) else 0.0
+        return option_value(self.entry.all_options(len(self.setup.sites)), name, unset) or default
 
     @property
     def unbatched_leader_ops(self) -> float:
@@ -210,7 +212,9 @@ class Search(msgspec.Struct, frozen=True):
         rate = min(max_rate, max(SLOWED_RATE, self._operations_per_batch / BATCH_FILL_S))
         settings = self.settings(rate)
         timers = longer_timers(self.entry.all_options(len(self.setup.sites)), 10)
-        options = settings.options | timers | {"batch_ms": BATCH_WAIT_MS}
+        options = (
+            settings.options | timers | accepted_options(self.entry.protocol.options_type, {"batch_ms": BATCH_WAIT_MS})
+        )
         if settings.faults and not self.has_lasting_fault:
             return replace(settings, options=options)
         warmup_s = settings.warmup_s + 2 * BATCH_FILL_S
@@ -302,8 +306,8 @@ def as_variant(given: Search, variant: Variant, **changes: Any) -> list[Search]:
     The list is empty if a value is invalid or the protocol lacks the first option in ``changes``. Any other option that
     the protocol lacks is ignored.
     """
-    known = given.entry.protocol.options_type.__struct_fields__
-    options = given.entry.options | {name: value for name, value in changes.items() if name in known}
+    known = accepted_options(given.entry.protocol.options_type, changes)
+    options = given.entry.options | known
     search = replace(given, entry=replace(given.entry, options=options), variant=variant, loads=(), as_configured=False)
     try:
         search.entry.all_options(len(search.setup.sites))

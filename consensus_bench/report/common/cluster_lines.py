@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.groups import has_several_groups
@@ -41,7 +42,7 @@ def read_lines(manifest: Manifest) -> list[str]:
         options = manifest.options_of(protocol)
         if "reads" not in options and manifest.live:  # a real system has its own way
             return []
-        mode = str(options.get("reads", "log"))
+        mode = option_value(options, "reads", "log")
         modes[protocol] = _READ_MODES.get(mode, f"by {mode}")
 
     distinct = set(modes.values())

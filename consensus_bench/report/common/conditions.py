@@ -9,6 +9,7 @@ from pathlib import PurePath
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
@@ -140,7 +141,7 @@ def election_timeouts(manifest: Manifest) -> str:
     """Name the distinct election timeouts, or return "" if the folder records none."""
     ranges: set[tuple[float, float]] = set()
     for options in manifest.options.values():
-        limits = options.get("replica_timeouts_ms") or options.get("election_timeout_ms", ())
+        limits = option_value(options, "replica_timeouts_ms", ()) or options.get("election_timeout_ms", ())
         ranges.update(zip(limits[::2], limits[1::2], strict=True))
     spans = [f"{low / 1000:g} to {high / 1000:g} s" for low, high in sorted(ranges)]
     return f"election timeout {joined(spans, 'or')}" if spans else ""

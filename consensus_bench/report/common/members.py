@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from consensus_bench.contract.options import option_value
+from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.frames import Frame, records
@@ -37,5 +39,5 @@ def member_lines(run: ComparisonFolder) -> list[str]:
 
 def _first_members(manifest: Manifest, protocol: str) -> list[str]:
     options = manifest.options_of(protocol)
-    sites = manifest.sites[: options.get("first_members") or None]
-    return [site for number, site in enumerate(sites) if number not in options.get("learners", ())]
+    sites = manifest.sites[: option_value(options, "first_members", 0) or None]
+    return [site for number, site in enumerate(sites) if number not in replicas_in(options, "learners")]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final, NamedTuple
 
+from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
@@ -103,7 +104,7 @@ def counting_notes(manifest: Manifest) -> list[str]:
 def _only_wait_to_join(manifest: Manifest) -> bool:
     """Whether the only learners are the replicas that ``first_members`` leaves out until a membership change."""
     has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
-    return has_change and not any(options.get("learners") for options in manifest.options.values())
+    return has_change and not any(replicas_in(options, "learners") for options in manifest.options.values())
 
 
 def _where(role: str, sites: list[str]) -> str:

@@ -39,7 +39,7 @@ OPTIMIZATIONS: Final[dict[str, tuple[str, Callable[[Any], str]]]] = {
     "check_quorum": ("CheckQuorum", _switch),
     "execution_order": (
         "Dependency cycles",
-        lambda order: {"pairwise": "pruned", "published": "kept"}.get(order, order),
+        lambda order: {"pairwise": "pruned", "published": "kept"}.get(str(order), str(order)),
     ),
     "last_votes": ("Await votes beyond the fast quorum", _switch),
     "toq": ("Timestamp-ordered queueing", _switch),

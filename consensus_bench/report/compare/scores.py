@@ -20,7 +20,7 @@ from consensus_bench.report.compare.samples.recovery import (
 )
 from consensus_bench.report.compare.samples.searches import has_estimates
 from consensus_bench.report.compare.samples.summary import kinds_of, overall
-from consensus_bench.report.compare.text.rows import score_rows, scorecard_column
+from consensus_bench.report.compare.text.rows import outage_times, score_rows, scorecard_column
 from consensus_bench.report.frames import Frame, Series, protocol_table, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembering
@@ -47,6 +47,7 @@ def comparison_scores(run: ComparisonFolder) -> Frame:
 
 def _availability(run: ComparisonFolder) -> _Columns:
     yield "in_time_share", overall(run)["in_time_share"]
+    yield from ((name, ms) for name, _, ms in outage_times(run))
     yield from ((name, overall(run)[name]) for name in ("unanswered", "given_up"))
     yield "leader_changes", scorecard_column(run, "leader_changes")
 

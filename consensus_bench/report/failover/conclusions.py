@@ -6,6 +6,7 @@ import math
 from collections.abc import Collection
 from typing import Final
 
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.metrics.election_spread import election_spread_ms
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
@@ -143,7 +144,7 @@ def fault_table(run: FailoverResults, fault: str) -> Table:
 
 def _leader_rows(run: FailoverResults, trials: Frame, protocols: list[str]) -> list[list[str]]:
     """If timeouts differ by site, count the trials that end with a new leader at each site."""
-    if not any(options.get("replica_timeouts_ms") for options in run.recorded.options.values()):
+    if not any(option_value(options, "replica_timeouts_ms", ()) for options in run.recorded.options.values()):
         return []
     leaders = [trials.loc[(trials["site"] == ALL) & (trials["protocol"] == name), "new_leader"] for name in protocols]
     rows = []

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN, beats_bound, independent_samples
 from consensus_bench.experiments.runs.limits import Measurements
@@ -85,6 +86,6 @@ def _jitter_cv(recorded: Manifest) -> float | None:
 def _needs_majority(recorded: Manifest, protocol: str) -> bool:
     """A smaller quorum for writes requires a larger one for recovery, and so tolerates less than a minority."""
     options = recorded.options_of(protocol)
-    members = options.get("group_size") or len(recorded.sites)
+    members = option_value(options, "group_size", 0) or len(recorded.sites)
     voters = members - len(recorded.sites_with("learners"))
     return bool(recorded.tolerates.get(protocol, 0) >= (voters - 1) // 2)
