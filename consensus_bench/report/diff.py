@@ -88,10 +88,16 @@ def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]
     shared = [column for column in old.table.columns if column in new.table]
     if keys != list(new.table.index.names) or old.kind != new.kind or not shared:
         raise ConfigError(f"diff: {before} and {after} are of different kinds, or different settings vary in them")
-    both = old.table.join(new.table.add_suffix(" after"), how="inner")
-    if not len(both):
+    if not old.table.index.isin(new.table.index).any():
         raise ConfigError(f"diff: {before} and {after} have no protocol with the same seed in common")
-    shared = [column for column in shared if not _is_redundant(column, old, new)]
+    return compare_runs(old, new)
+
+
+def compare_runs(old: Compared, new: Compared) -> tuple[list[Change], list[str]]:
+    """Like ``compare_folders``, for the values of two folders that are comparable."""
+    keys = list(map(str, old.table.index.names))
+    both = old.table.join(new.table.add_suffix(" after"), how="inner")
+    shared = [column for column in old.table.columns if column in new.table and not _is_redundant(column, old, new)]
     redefined = [column for column in shared if old.definitions.get(column) != new.definitions.get(column)]
     tested: list[tuple[Change, float]] = []
     for key, rows in both.groupby(keys[:-1], sort=False, observed=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import astuple
@@ -26,6 +27,18 @@ CRASH_TRIALS: Final = CrashTrial.__struct_fields__
 _MOST_GROWTH: Final = 3
 
 
+def next_probes(probes: int, first_probes: int) -> int:
+    """Return the number of probe trials at which to decide again. It stops growing at a limit."""
+    return min(probes + (first_probes + 1) // 2, _MOST_GROWTH * first_probes, MOST_PROBES)
+
+
+def with_undecided_tails(downtimes_ms: Mapping[str, Sequence[float]]) -> set[str]:
+    """Return the protocols whose tails differ, but not yet significantly."""
+    tails = [*unequal_tails(downtimes_ms)]
+    decided = {tail.slow for tail in tails if tail.is_significant}
+    return {name for tail in tails if tail.slow not in decided for name in (tail.slow, tail.quick)}
+
+
 class CrashTrials:
     """``runs`` are the trials that have been planned so far. Each is measured only once."""
 
@@ -46,12 +59,12 @@ class CrashTrials:
 
     def add_probes(self) -> list[Run]:
         """Once all trials are finished, plan and return more for the protocols whose tails may differ."""
-        most = min(MOST_PROBES, _MOST_GROWTH * self._first_probes)
-        undecided = self._undecided() if self._probes < most else set()
+        probes = next_probes(self._probes, self._first_probes)
+        undecided = self._undecided() if self._probes < probes else set()
         if not undecided:
             return []
 
-        self._probes = min(most, self._probes + (self._first_probes + 1) // 2)
+        self._probes = probes
         planned = {run.key for run in self.runs}
         wanted = crash_runs(self._setup, self._probes)
         added = [run for run in wanted if run.protocol in undecided and run.key not in planned]
@@ -64,9 +77,7 @@ class CrashTrials:
             if trial.metric == RECOVERIES[0] and trial.downtime_ms is not None:
                 times.setdefault(trial.protocol, []).append(trial.downtime_ms)
 
-        tails = [*unequal_tails({name: own for name, own in times.items() if len(own) >= self._first_probes})]
-        decided = {tail.slow for tail in tails if tail.is_significant}
-        return {name for tail in tails if tail.slow not in decided for name in (tail.slow, tail.quick)}
+        return with_undecided_tails({name: own for name, own in times.items() if len(own) >= self._first_probes})
 
     def write(self) -> None:
         """Write ``crash_trials.csv``."""

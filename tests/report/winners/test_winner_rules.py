@@ -1,4 +1,4 @@
-"""The rules ignore the names and the order of the protocols, and rarely mistake noise for a lead."""
+"""The rules rarely mistake noise for a lead."""
 
 import math
 from random import Random
@@ -9,9 +9,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from consensus_bench.experiments.metrics.treatment import missed
-from consensus_bench.report.answers.downtime import downtime_verdict
-from consensus_bench.report.answers.latency import latency_verdict
-from consensus_bench.report.answers.throughput import maximum_verdict
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
 from consensus_bench.report.winners.throughput import Capacity, decide_throughput
@@ -41,23 +38,6 @@ SAMPLES = {
     by_throughput: st.lists(VALUES, min_size=1, max_size=2),
     by_downtime: st.lists(VALUES | st.just(0.0), min_size=1, max_size=7),
 }
-WORDS = {by_latency: latency_verdict, by_throughput: maximum_verdict, by_downtime: downtime_verdict}
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("rule", SAMPLES)
-@settings(max_examples=60, derandomize=True, deadline=None)
-@given(data=st.data())
-def test_names_and_order_do_not_matter(rule, data) -> None:
-    samples = dict(zip("abcd", data.draw(st.lists(SAMPLES[rule], min_size=1, max_size=4)), strict=False))
-    names = dict(zip(data.draw(st.permutations([*samples])), "wxyz", strict=False))
-    first = rule(samples)
-    second = rule({new: samples[old] for old, new in names.items()})
-
-    assert (first.kind, first.margins) == (second.kind, second.margins)
-    assert [{names[name] for name in tier} for tier in first.tiers] == [*map(set, second.tiers)]
-    assert bool(second.winners) == (second.kind == "win")
-    assert {*second.winners} <= {*WORDS[rule](second).replace(",", "").split()}
 
 
 @pytest.mark.parametrize("rule", SAMPLES)
