@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.report.common.formatting import filled
@@ -47,7 +47,6 @@ def charts_of(study: StudyValues, measure: Measure) -> Iterator[tuple[Figure, st
                 lines[Line(name)][at] = seeds
         curves = Curves.of(_spec(study, measure, x, lines), lines, {}, study.outages)
         figure = curves.figure(PANEL["figure.figsize"][0], 8.5, {measure.column: filled(measure.title, 32)})
-        _format_x_axis(figure.axes[0], [point[found.axis] for point in points])
         yield figure, f"{measure.title} by {x}{conditions(found.others, fixed)}; {curves.estimate}."
 
 
@@ -62,7 +61,6 @@ def draw_along(study: StudyValues, measure: Measure, x: str, axes: Any) -> None:
         line = Line(protocol, ", ".join(f"{key} {value_words(each)}" for key, each in others.items()))
         lines.setdefault(line, {}).setdefault(value_words(at) if isinstance(at, bool) else at, {})[seed] = value
     Curves.of(_spec(study, measure, x, lines), lines, {}, study.outages).draw_on(axes, {measure.column: measure.title})
-    _format_x_axis(axes, study.results[x].drop_duplicates().tolist())
 
 
 def _spec(study: StudyValues, measure: Measure, x: str, lines: dict[Line, Points]) -> PlotSpec:
@@ -70,14 +68,3 @@ def _spec(study: StudyValues, measure: Measure, x: str, lines: dict[Line, Points
     if measure.section != "Latency" or "injected_faults" in study.results or x not in study.keys:
         return spec
     return with_saturated(spec, lines, {point[study.keys.index(x)] for point in study.too_short(measure)})
-
-
-def _format_x_axis(axes: Any, values: Sequence[Any]) -> None:
-    """Use a log scale if the values span orders of magnitude, and a tick per value if there are few."""
-    if not isinstance(values[0], str | bool):
-        if 0 < 50 * min(values) <= max(values):
-            axes.set_xscale("log")
-            axes.minorticks_off()
-        axes.xaxis.set_major_formatter("{x:,.9g}")
-        if len(values) <= 5:
-            axes.set_xticks(values)

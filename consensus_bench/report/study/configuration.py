@@ -29,7 +29,7 @@ from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.matrix import Topology
 
 _MAX_VALUES: Final = 30
-_MAX_CITIES: Final = 7
+_MAX_CITIES: Final = 9
 _MAX_SETTINGS: Final = 12
 _SITE_SETTINGS: Final = frozenset(("topology", "sites", "client_sites", "replicas"))
 _DEFAULTS: Final = ("topology", "leader", "profile", "jitter", "duration", "warmup")

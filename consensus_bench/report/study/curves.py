@@ -24,6 +24,7 @@ from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, error_bars
 from consensus_bench.report.common.formatting import display_name, filled, joined
+from consensus_bench.report.common.scenario_rows import setting_text
 from consensus_bench.report.common.style import (
     BOUND,
     DASHES,
@@ -34,8 +35,11 @@ from consensus_bench.report.common.style import (
     small_points,
     subplots,
 )
+from consensus_bench.report.study.extents import is_number
 from consensus_bench.report.study.measures import Measure
 from consensus_bench.report.study.metrics import is_trial_time, unit_of, uses_medians
+from consensus_bench.report.study.x_axis import format_names, format_numbers, make_room_for_names
+from consensus_bench.report.winners.decision import TIE
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -44,11 +48,21 @@ COLUMN_INCHES: Final = 3.3
 """The column width of a two-column paper."""
 AVERAGED: Final = "mean_ms"
 """The only metric that is averaged over sites. The others come from the row for all sites."""
+_LEAST_CONFIRMED_GAP: Final = 0.01
+"""This is below ``TIE``, because a grid that was refined around a crossover has only small gaps."""
+_NAME_CHARACTERS: Final = 22
+_UNJOINED: Final = {"ls": ""}
+"""Names have no distances, so a line between them would show a slope that was not measured."""
 _NAMES: Final = {
     "mean_ms": "mean response time", "p50_ms": "median response time", "p90_ms": "p90 response time",
     "p95_ms": "p95 response time", "p99_ms": "p99 response time", "p999_ms": "p99.9 response time",
     "downtime_ms": "downtime", "max_throughput_ops": "max throughput", "size": "value size, bytes",
-    "election_timeout_ms": "election timeout, ms",
+    "election_timeout_ms": "election timeout, ms", "election_timeout": "election timeout, ms",
+    "heartbeat_ms": "heartbeat interval, ms", "profile.fsync_ms": "fsync time, ms", "batch_size": "batch size",
+    "read_percent": "reads, %", "zipf_constant": "Zipfian constant", "fault.delay_ms": "added delay, ms",
+    "fault.duration_ms": "duration of the fault, ms", "fault.factor": "slowdown factor",
+    "fault.rate": "probability per packet or message", "messages_per_commit": "messages per operation",
+    "leader_messages_per_commit": "messages per operation,\nbusiest replica",
     "throughput_ops": "achieved throughput", "unavailable_ms": "downtime", "leader_changes": "leader changes",
     "clients": "clients per site", "conflict": "operations on the hot key, %", "rate": "offered load, ops/s",
     "other_sites_ms": "downtime at other sites", "other_sites_wait_ms": "longest wait at other sites",
@@ -70,7 +84,7 @@ class PlotSpec(msgspec.Struct, frozen=True):
     baseline protocol: the other protocols' values are divided by its value for the same seed.
     ``qualifiers`` says how a column combines the sites, where that is not as in the reports. ``scores`` has the measure
     behind each name that stands for a column of ``scores``. ``saturated`` lists each line and x at which the latency is
-    unbounded because of the load.
+    unbounded because of the load. In a study ``of_elections``, the times are election times.
     """
 
     x: str
@@ -83,6 +97,7 @@ class PlotSpec(msgspec.Struct, frozen=True):
     qualifiers: Mapping[str, str] = {}
     scores: Mapping[str, Measure] = {}
     saturated: frozenset[tuple[Line, Any]] = frozenset()
+    of_elections: bool = False
 
     @property
     def column(self) -> str:
@@ -102,7 +117,9 @@ class PlotSpec(msgspec.Struct, frozen=True):
         kind, column = split_kind(score.column if score else name)
         plain = WEIGHTED.get(column, column)
         text = _NAMES.get(plain, name)
-        if plain in _NAMES and (score.metric if score else self.metric) == "commit":
+        if self.of_elections:
+            text = text.replace("response time", "election time")
+        elif plain in _NAMES and (score.metric if score else self.metric) == "commit":
             text = text.replace("response time", f"{kind} commit latency".strip())
         elif plain in _NAMES and kind:
             text = text.replace("response time", f"response time of {kind}s")
@@ -294,9 +311,17 @@ class Curves(NamedTuple):
         return f"{text}; given the noise, the crossover may lie anywhere from {low} to {high} ({confidence})"
 
     def _is_noise(self, found: Crossing) -> bool:
-        """Whether a crossover has a confidence interval, and the lines differ significantly on neither side of it."""
+        """Whether the lines tie on one side of a crossover, or differ significantly on neither."""
         has_interval = not self.outages and found.runs > 1
-        return has_interval and math.isinf(found.at.low) and math.isinf(found.at.high)
+        if has_interval and math.isinf(found.at.low) and math.isinf(found.at.high):
+            return True
+
+        lines = self.intervals()
+        xs = self._shared(found.lower, found.higher)
+        lower, higher = lines[found.lower], lines[found.higher]
+        least = _LEAST_CONFIRMED_GAP if has_interval else TIE
+        apart = [x for x in xs if not math.isclose(lower[x].mean, higher[x].mean, rel_tol=least)]
+        return not (apart and min(apart) < found.at.mean < max(apart))
 
     def findings(self) -> list[str]:
         """Describe the crossovers, the ratios that do not differ significantly from 1, and any caveats."""
@@ -336,6 +361,7 @@ class Curves(NamedTuple):
         with literal_text(paper_style(font_size) | {"figure.figsize": (width, 0.62 * width)}):
             figure, axes = subplots(layout="constrained")
             self.draw_on(axes, labels, line_chars)
+            make_room_for_names(axes)
             _legend(figure, max(0.9 * font_size, small_points()), [line in labels for line in self.values])
         return figure
 
@@ -343,9 +369,12 @@ class Curves(NamedTuple):
         spec = self.spec
         styles = _styles([self.line(name) for name in self.values])
         places = self.across.intervals() if self.across else {}
+        values = [] if self.across else [*dict.fromkeys(x for points in self.values.values() for x in points)]
+        names = {x: _wrapped(setting_text(x), _NAME_CHARACTERS) for x in values if not is_number(x)}
+        axes.xaxis.update_units([*names.values()])
         for line, points in self.intervals().items():
             finite = {x: value for x, value in points.items() if math.isfinite(value.mean)}
-            xs = [_wrapped(value_text(x), line_chars // len(points)) if isinstance(x, str) else x for x in finite]
+            xs = [names.get(x, x) for x in finite]
             x_errors = None
             if self.across:
                 known = {x: at for x, at in places.get(line, {}).items() if math.isfinite(at.mean) and x in finite}
@@ -355,7 +384,7 @@ class Curves(NamedTuple):
             name = labels.get(line, _wrapped(self.line(line).shown, line_chars))
             axes.errorbar(
                 xs, [value.mean for value in finite.values()], error_bars(finite.values()), x_errors,
-                label=name, capsize=2, **styles[self.line(line)] | {"lw": 1.2},
+                label=name, capsize=2, **styles[self.line(line)] | {"lw": 1.2} | (_UNJOINED if names else {}),
             )  # fmt: skip
         if spec.ratio_to:
             axes.axhline(1, color=BOUND, lw=0.8)
@@ -363,14 +392,16 @@ class Curves(NamedTuple):
         axes.set_xlabel(spec.label(x_name, labels), parse_math=x_name in labels)
         if self.across:
             axes.set_xlim(left=0)
-        elif spec.x == "replicas":
-            axes.set_xticks(sorted({x for points in self.values.values() for x in points}))
         over_runs = "\n(median of runs)" if self.medians and self._has_several_runs and spec.y not in labels else ""
         is_label = spec.y in labels or spec.ratio_to in labels
         axes.set_ylabel(spec.label(spec.y, labels) + over_runs, parse_math=is_label)
         axes.set_ylim(0, max(axes.get_ylim()[1], 1.08 * axes.dataLim.y1))
         if spec.saturated:
             self._draw_saturated(axes, styles)
+        if names:
+            format_names(axes, len(names))
+        elif values:
+            format_numbers(axes, values)
 
     def _draw_saturated(self, axes: Any, styles: Mapping[Line, Mapping[str, Any]]) -> None:
         """Continue each line thinly to a marker at the top, for each load that saturates it."""

@@ -22,6 +22,8 @@ _UNITS: Final = {
     "clients": ("clients", " per site"),
     "size": ("bytes", " per value"),
     "replicas": ("replicas", ""),
+    "fault.delay_ms": ("ms", " of added delay"),
+    "profile.fsync_ms": ("ms", " per fsync"),
 }
 """The unit of a setting, and the words that follow its first mention."""
 
@@ -33,9 +35,15 @@ class Grid(NamedTuple):
     axis: int
     points: Collection[_Point]
 
-    def leads(self, leaders: Mapping[_Point, _Names], what: str) -> str:
-        """Say in a clause who has ``what``, such as "the lower mean", and where. It is empty if nobody does."""
+    def leads(self, leaders: Mapping[_Point, _Names], what: str, undecided: Collection[_Point] = ()) -> str:
+        """Say in a clause who has ``what``, such as "the lower mean", and where. It is empty if nobody does.
+
+        A lead may also hold at the ``undecided`` points. If only they limit it, it is counted and gets no threshold.
+        """
         extents, is_partial = self._extents(leaders)
+        decided = [leaders.get(point, ()) for point in self.points if point not in undecided]
+        if extents and len({*decided}) == 1:
+            extents, is_partial = [(decided[0], self._count(len(decided)))], False
         if not extents:
             return ""
         (first, where), *later = extents
@@ -98,7 +106,7 @@ class Grid(NamedTuple):
         unit, context = _UNITS.get(key.removeprefix("workload."), ("", ""))
         if not unit:
             return f"{opening} {key} of {amount}" if is_first else f"{opening} {amount}"
-        if unit.isalpha() and amount.split()[-1] == "1":
+        if unit.isalpha() and unit != "ms" and amount.split()[-1] == "1":
             unit = unit.removesuffix("s")
         return f"{opening} {amount} {unit}{context if is_first else ''}"
 

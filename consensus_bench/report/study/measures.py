@@ -114,6 +114,10 @@ _BY_KIND: Final = tuple(
     for name in ("p50", "p99")
 )
 _STALENESS: Final = _measure("Latency", "Staleness of reads, p99", "staleness_p99_ms")
+_MESSAGES: Final = (
+    _measure("Resource use", "Messages per operation, sent by all replicas", "messages_per_commit"),
+    _measure("Resource use", "Messages per operation, at the busiest replica", "leader_messages_per_commit"),
+)
 
 
 def measures_of(kind: str, rows: Frame, leaderless: Collection[str]) -> list[Measure]:
@@ -133,7 +137,7 @@ def measures_of(kind: str, rows: Frame, leaderless: Collection[str]) -> list[Mea
         measures.insert(0, AVAILABILITY)
     if kind == "study" and _any_positive(rows, "leader_changes"):
         measures.insert(len(measures) if "injected_faults" in rows else 2, LEADER_CHANGES)
-    return measures
+    return [*measures, *(each for each in _MESSAGES if _any_positive(rows, each.column))]
 
 
 def _failover_measures(rows: Frame) -> list[Measure]:

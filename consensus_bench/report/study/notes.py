@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from typing import Final
 
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import names_of, one_seed_note
 from consensus_bench.report.answers.endings import ending_sentences, stall_sentences
 from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.presets import saturated_without, searched_with
 from consensus_bench.report.common.trials import SATURATES
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, responds_early
 from consensus_bench.report.study.ranking import conditions
 from consensus_bench.report.study.values import StudyValues
 from consensus_bench.report.winners.decision import Reason
+from consensus_bench.topology.matrix import split_zone
 
 _REASONS: Final = {
     "missed by a fault": MISSED,
@@ -43,6 +48,29 @@ def unranked_notes(study: StudyValues) -> Iterator[str]:
             yield from not_ranked(names, _REASONS[reason], where)
         elif reason == "responds early":  # the summary explains the others
             yield from (responds_early(name, where) for name in names)
+
+
+def moving_clients(study: StudyValues) -> Iterator[Note]:
+    """Warn if the combinations have clients at different sites, although the user chose none."""
+    varied = {setting.key for setting in map(Scenario.setting, study.varied) if setting}
+    if study.kind == "elections" or "client_sites" in varied or study.recorded.settings.get("client_sites"):
+        return
+
+    sites: list[str] = []
+    stored = study.manifest.get("setup")
+    if "site" in study.results:
+        served = study.results.groupby(study.keys)["site"].agg(frozenset)
+        sites = [site for site in study.results["site"].unique() if site != ALL] if served.nunique() > 1 else []
+    elif stored and "client_sites" not in stored:  # a search has no rows by site
+        sites = [*stored["topology"]["sites"]]
+
+    if sites:
+        divided = {region for region, zone in map(split_zone, sites) if zone}
+        choice = shlex.quote(", ".join(site for site in sites if site not in divided))  # it can wrap at the spaces
+        yield Note(
+            "The clients move with the replicas, so the combinations measure different users.",
+            f"To keep them fixed, add --client-sites{'' if 'topology' in varied else f' {choice}'}",
+        )
 
 
 def trial_notes(study: StudyValues) -> Iterator[str]:

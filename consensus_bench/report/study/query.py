@@ -21,6 +21,7 @@ from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN,
 from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.fault_keys import fault_keys
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.upgrades.folders import this_release
@@ -74,8 +75,8 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         raise ConfigError(f"{folder}: holds no study; give the output folder of `consensus-bench study`")
     study = StudyRuns(path)
     frame = study.results
-    keys = varied_columns(frame)
-    if "fault" in frame and "fault" not in keys:
+    keys = [*study.varied]
+    if "fault" in frame and "fault" not in keys and not fault_keys(keys):
         keys.append("fault")
     if not spec.y:
         measured = (name for name in _MAIN_METRICS if name in frame and frame[name].count())
@@ -87,7 +88,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         frame = _with_site_values(frame)
     scores = {_plotted_name(study, name): each for name, each in study.scored.items()}
     derived = {name: scores[name] for name in (spec.x, spec.y) if name in scores and name not in frame}
-    spec = replace(spec, scores=derived)
+    spec = replace(spec, scores=derived, of_elections=study.kind == "elections")
     frame = frame.assign(**{name: _score(study, frame, each, spec.site) for name, each in spec.scores.items()})
     _validate(frame, keys, spec, [*scores])
     if "metric" in frame:

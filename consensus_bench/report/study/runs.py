@@ -8,10 +8,13 @@ from functools import cached_property
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.study.fault_keys import fault_keys
 from consensus_bench.experiments.study.tasks import TOLERATED_COLUMN
 from consensus_bench.report.common.caveats import (
     NOT_SATURATED,
@@ -26,6 +29,7 @@ from consensus_bench.report.study.measures import AVAILABILITY, LEADER_CHANGES, 
 from consensus_bench.report.study.metrics import is_trial_time, uses_medians
 from consensus_bench.report.study.ranking import Combination
 from consensus_bench.report.study.results_table import TOO_FAST_SHARE, axes_among, short_runs, varied_columns
+from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 
 class StudyRuns(Folder):
@@ -40,7 +44,7 @@ class StudyRuns(Folder):
         rows = self.results
         self.kind = self.recorded.scenario.kind or "study"
         self.varied = varied_columns(rows)
-        if "fault" in rows and "fault" not in self.varied and rows["fault"].nunique() > 1:
+        if "fault" in rows and "fault" not in self.varied and _has_several_faults(rows, self.varied):
             self.varied.append("fault")
         self.keys = axes_among(rows, self.varied)
         self.points: list[Combination] = [*rows[self.keys].drop_duplicates().itertuples(index=False, name=None)]
@@ -128,7 +132,10 @@ class StudyRuns(Folder):
         seeds: dict[Any, dict[str, list[str]]] = {}
         runs = self.results.groupby([*self.keys, "protocol", "seed"])["injected_faults"].first().fillna("")
         for (*point, protocol, seed), cell in zip(runs.index, runs, strict=True):
-            seeds.setdefault((*point, seed), {})[protocol] = cell.split("; ") if cell else []
+            lines = cell.split("; ") if cell else []
+            seeds.setdefault((*point, seed), {})[protocol] = (
+                [*map(_untimed, lines)] if self.kind == "failover" else lines
+            )
         return {
             (*point, name) for (*point, _), injected in seeds.items() for name in missed(injected, are_listed=False)
         }
@@ -201,6 +208,17 @@ class StudyRuns(Folder):
             for (*point, protocol), value in zip(values.index, values, strict=True):
                 found.setdefault((*point,), {})[protocol] = float(value)
         return found
+
+
+def _has_several_faults(rows: Frame, varied: Sequence[str]) -> bool:
+    """Whether the trials' faults differ in more than their ``varied`` parameters."""
+    parameters = fault_keys(varied)
+    return bool((rows.groupby(parameters)["fault"].nunique().max() if parameters else rows["fault"].nunique()) > 1)
+
+
+def _untimed(line: str) -> str:
+    """Drop the start of a stored fault: a trial delays it by a share of its protocol's own election timeout."""
+    return fault_line(replace(parse_fault(line), at="", after=""))
 
 
 def _censored(rows: Frame, measure: Measure) -> Frame:

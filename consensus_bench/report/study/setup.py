@@ -6,8 +6,11 @@ import math
 from collections.abc import Mapping
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.fault_keys import fault_keys, fields_by_key, given_faults
 from consensus_bench.experiments.study.grid import has_local_reads
 from consensus_bench.report.common.cluster_lines import read_lines, target_lines, voter_lines
 from consensus_bench.report.common.conditions import run_lines
@@ -15,9 +18,12 @@ from consensus_bench.report.common.election_setup import election_setup
 from consensus_bench.report.common.fault_names import describe_fault
 from consensus_bench.report.common.formatting import Places, joined, plural
 from consensus_bench.report.common.groups import spread_lines
+from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.study.configuration import replica_lines, study_setup
 from consensus_bench.report.study.runs import StudyRuns
+from consensus_bench.simulation.faults.kinds import Fault
+from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
 STALE_READS: Final = "Local reads (reads=local) may be stale; their latency is not that of linearizable reads."
@@ -38,7 +44,7 @@ def setup_lines(study: StudyRuns) -> list[str]:
         return [f"Simulated: {election_setup(Manifest.of(stored))}", f"{heading}."]
 
     shared = shared_manifest(study)
-    has_faults = not _FAULTS.isdisjoint(study.varied)
+    has_faults = not _FAULTS.isdisjoint(study.varied) or bool(fault_keys(study.varied))
     sites, *others = run_lines(shared, load=_varied_load(study, stored), has_faults=has_faults)
     if not shared.sites:
         sites = " ".join([sites, *replica_lines(study.recorded, study.results)])
@@ -95,10 +101,24 @@ def _varied_load(study: StudyRuns, stored: Mapping[str, Any]) -> str:
 
 
 def _tested_fault(study: StudyRuns, shared: Manifest) -> list[str]:
-    if study.kind != "failover" or "fault" in study.varied or "faults" in study.varied:
+    if "fault" in study.varied or "faults" in study.varied:
+        return []
+    if fault_keys(study.varied):
+        given = given_faults(study.recorded.settings, is_trial=study.kind == "failover")
+        return [condition(f"Faults: {'; '.join(_varied_fault(each, study) for each in given)}.")]
+    if study.kind != "failover":
         return []
     faults = study.results["fault"].unique()
     return [f"{Places(shared).with_cities(describe_fault(each, shared.sites, shared.has_leader))}." for each in faults]
+
+
+def _varied_fault(fault: Fault, study: StudyRuns) -> str:
+    """Format a fault without the values that vary, and with each default that adds to its severity."""
+    varied = {name: "varied" for key, name in fields_by_key(fault).items() if key in study.varied}
+    shown = replace(fault, **varied)
+    usual = {name: getattr(type(fault)(), name, 1) for name in ("rate", "factor", "delay")}
+    defaults = [name for name, value in usual.items() if value not in (1, "0 s") and getattr(shown, name) == value]
+    return ",".join([fault_line(shown), *(f"{name}={usual[name]}" for name in defaults)])
 
 
 def _cluster(study: StudyRuns, shared: Manifest) -> list[str]:

@@ -14,13 +14,14 @@ from consensus_bench.report.study.bottlenecks import maxima_of
 from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.notes import tail_notes, trial_notes
 from consensus_bench.report.study.ranking import Combination, conditions
+from consensus_bench.report.study.tails import tail_measure
 from consensus_bench.report.study.values import AVAILABILITY, StudyValues
 from consensus_bench.report.study.verdicts import answers_by_point
+from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.latency import tail_name
 
 _Answers: TypeAlias = Mapping[Combination, Answer]
 _Leaders: TypeAlias = dict[Combination, tuple[str, ...]]
-_WITHOUT_WINNER: Final = {"tie": "The protocols tie", "uncertain": "The winner is unclear"}
 _MAX_EXPLAINED: Final = 3
 
 
@@ -34,15 +35,11 @@ def summary(study: StudyValues) -> list[str]:
 
     sizes = [each.batch_size for maxima in maxima_of(study).values() for each in maxima.values()]
     condition = f"{batching_condition(sizes)}, " if sizes else ""
-    claims = [
-        _qualified(study, f"{condition}{clause}.", leaders)
-        for what, leaders in _leaders(study, answers).items()
-        if (clause := grid.leads(leaders, what))
-    ]
-    for kind, clause in _WITHOUT_WINNER.items():
+    claims = [_qualified(study, f"{condition}{clause}.", leaders) for clause, leaders in _leads(study, answers)]
+    for kind in ("tie", "uncertain"):
         if found := {point: answer.decision for point, answer in answers.items() if answer.decision.kind == kind}:
             tied = {point: tuple(decision.ranked) for point, decision in found.items() if kind == "tie"}
-            subject = _tie_clause(study, tied) if tied else clause
+            subject = _tie_clause(study, tied, _tied_statistics(study, found)) if tied else "The winner is unclear"
             claims.append(_qualified(study, f"{subject}{grid.where(found)}.", tied))
 
     doubts = [*_possible_costs(grid, answers), *tail_notes(study)]
@@ -51,38 +48,68 @@ def summary(study: StudyValues) -> list[str]:
     return [*trial_notes(study), *_saturation(study), *claims, *doubts, *causes, *caveats]
 
 
-def _tie_clause(study: StudyValues, tied: _Leaders) -> str:
+def _tie_clause(study: StudyValues, tied: _Leaders, statistics: str) -> str:
     """A protocol that is not ranked is no part of a tie."""
     first, *others = {frozenset(names) for names in tied.values()}
     if others:
-        return "The ranked protocols tie"
+        return f"The ranked protocols tie in their {statistics}"
     names = [name for name in study.protocols if name in first]
-    return _WITHOUT_WINNER["tie"] if len(names) == len(study.protocols) else f"{names_of(names)} tie"
+    is_everyone = len(names) == len(study.protocols)
+    return f"The {statistics} tie" if is_everyone else f"{names_of(names)} tie in their {statistics}"
 
 
-def _leaders(study: StudyValues, answers: _Answers) -> dict[str, _Leaders]:
-    """Return the leaders at each combination, by the phrase for what they have."""
-    if not answers:
-        return {}
-    if study.kind != "study":
+def _tied_statistics(study: StudyValues, ties: Mapping[Combination, Decision]) -> str:
+    if study.kind == "study":
+        tails = {*map(tail_name, ties.values())}
+        return "means" if len(tails) > 1 or "" in tails else f"mean and {tails.pop()}"
+    return "throughputs" if study.kind == "throughput" else "medians"
+
+
+def _leads(study: StudyValues, answers: _Answers) -> Iterator[tuple[str, _Leaders]]:
+    """Yield a clause on each lead, with the leaders at each combination."""
+    grid = study.grid
+    decisions = {point: answer.decision for point, answer in answers.items()}
+    if decisions and study.kind in ("throughput", "failover"):
         best = "highest load that meets the target" if study.has_target else study.headline.best
-        return {f"the {best}": {point: answer.decision.winners for point, answer in answers.items()}}
+        winners = {point: decision.winners for point, decision in decisions.items()}
+        undecided = {point for point, each in decisions.items() if each.kind in ("uncertain", "not ranked")}
+        if clause := grid.leads(winners, f"the {best}", undecided):
+            yield clause, winners
+        return
 
-    by_statistic: dict[str, _Leaders] = {}
-    for point, answer in answers.items():
-        for statistic, leaders in answer.decision.leaders.items():
-            is_explained = statistic == "availability" and any(
-                (*point, name) in study.growing for name in study.protocols
-            )
-            if leaders and not is_explained:
-                by_statistic.setdefault(statistic, {})[point] = leaders
+    by_statistic = _leaders(study, decisions)
+    for statistic, leaders in by_statistic.items():
+        same = [name for name, own in by_statistic.items() if own == leaders and name != "availability"]
+        if statistic == "availability":
+            yield grid.leads(leaders, f"the {AVAILABILITY.best}", study.unclear_in(AVAILABILITY)), leaders
+        elif statistic == same[0]:
+            yield _lead_in_time(study, same, leaders), leaders
 
-    found = {f"the {AVAILABILITY.best}": by_statistic.pop("availability", {})}
-    lower = "lower" if len(study.protocols) == 2 else "lowest"
-    for leaders_at in (by_statistic[name] for name in sorted(by_statistic)):
-        same = [name for name in sorted(by_statistic) if by_statistic[name] == leaders_at]
-        found[f"the {lower} {' and '.join(same)}"] = leaders_at
-    return found
+
+def _leaders(study: StudyValues, decisions: Mapping[Combination, Decision]) -> dict[str, _Leaders]:
+    """Return the leaders at each combination that has any, by statistic."""
+    found: dict[str, _Leaders] = {}
+    for point, decision in decisions.items():
+        is_saturated = any((*point, name) in study.growing for name in study.protocols)
+        for statistic, leaders in decision.leaders.items():
+            if leaders and not (statistic == "availability" and is_saturated):
+                found.setdefault(statistic, {})[point] = leaders
+    return dict(sorted(found.items()))
+
+
+def _lead_in_time(study: StudyValues, statistics: list[str], leaders: _Leaders) -> str:
+    """Word a lead in latency or election time. Add where it is unclear, unless the whole verdict there says so."""
+    first = statistics[0]
+    ranked = {point: decision for point, decision in study.decisions.items() if first in decision.leaders}
+    measure = study.headline if first in ("mean", "median") else tail_measure(study, first)
+    unclear = study.unclear_in(measure) & ranked.keys()
+    unranked = {*study.points} - ranked.keys()
+
+    what = f"the {'lower' if len(study.protocols) == 2 else 'lowest'} {' and '.join(statistics)}"
+    clause = study.grid.leads(leaders, what, unclear | unranked)
+    if any(ranked[point].kind in ("win", "tie") for point in unclear):
+        return f"{clause}; the {first} is unclear{study.grid.where(unclear)}"
+    return clause
 
 
 def _qualified(study: StudyValues, claim: str, favoured: _Leaders) -> str:

@@ -38,7 +38,7 @@ _HATCH: Final = "///"
 _UNCONFIRMED: Final = "Noise may explain one side of the trade-off"
 _SHADES: Final = {"win": 0.4, "availability": 0.65}
 """The share of a protocol's colour in its region."""
-_NEUTRAL: Final = {"tie": "#dddddd", "too few operations": "#f6f6f6"}
+_NEUTRAL: Final = {"tie": "#dddddd", "uncertain": "#f0f0f0", "too few operations": "#fafafa"}
 _TRADE_OFFS: Final = ("#f5efd5", "#e4ddf0", "#dde9f2", "#efdfe0")
 
 _Cell: TypeAlias = tuple[int, int]
@@ -64,9 +64,9 @@ class _Box(NamedTuple):
 
 
 def map_axes(study: StudyValues) -> list[str]:
-    """Return the settings that have several values, with the load first."""
+    """Return the settings that have several values, with the load first and text last."""
     keys = [key for key in study.keys if study.results[key].nunique() > 1]
-    return sorted(keys, key=lambda key: key not in LOAD_SETTINGS)
+    return sorted(keys, key=lambda key: (key not in LOAD_SETTINGS, study.results[key].dtype.kind not in "if"))
 
 
 def verdict_map(study: StudyValues) -> Figure | None:
@@ -100,7 +100,8 @@ def _draw_axes(axes: Any, study: StudyValues, ticks: Mapping[str, Sequence[tuple
         labels = tick_labels(values, most)
         axis.set_ticks([*labels], labels.values())
         axis.set_label_text(_axis_label(study, key))
-    if sum(len(label.get_text()) for label in axes.get_xticklabels()) > _UPRIGHT_CHARACTERS:
+    names = [label.get_text() for label in axes.get_xticklabels()]
+    if len(names) * max(map(len, names)) > _UPRIGHT_CHARACTERS:
         axes.tick_params(axis="x", rotation=90)
 
     columns, rows = map(len, ticks.values())
@@ -147,8 +148,10 @@ def _pale(colours: Sequence[str], strength: float) -> str:
 
 def _wording(claim: Claim, evidence: Sequence[Verdict]) -> tuple[str, str]:
     """Return the title and the detail of a region whose cells have the verdicts ``evidence``."""
-    if claim.kind == "tie":  # or a lead that is not confirmed
-        return "No clear winner", ""
+    if claim.kind == "tie":
+        return "Tie", "in the mean and p99"
+    if claim.kind == "uncertain":
+        return "Unclear", "more runs may decide"
     if not claim.first:
         return claim.kind.capitalize(), ""
     first = joined(map(display_name, claim.first))

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import math
 import textwrap
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from statistics import fmean
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.style import PANEL, RC, literal_text, subplots
-from consensus_bench.report.study.ranking import Ranking, Rankings, lines_along, value_words, winners_text
+from consensus_bench.report.study.curves import LABELS
+from consensus_bench.report.study.ranking import Combination, Ranking, Rankings, lines_along, value_words
+from consensus_bench.report.winners.decision import leaders_in
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -21,12 +24,22 @@ _MAX_LABELLED_COLUMNS: Final = 10
 _ROW_INCHES: Final = 0.26
 _LABEL_CHARACTERS: Final = 22
 _MAX_CELLS: Final = 250_000
-_ALL_TIED: Final = "#DDDDDD"
 
 
-def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
+class _Cell(NamedTuple):
+    text: str
+    legend: str
+    colour: tuple[float, float, float]
+
+
+_TIE: Final = _Cell("tie", "Tie: the values are close", (0.867,) * 3)
+_UNCLEAR: Final = _Cell("?", "Unclear (?): more runs may decide", (0.94,) * 3)
+
+
+def winner_map(found: Rankings, protocols: Sequence[str], unclear: Collection[Combination] = ()) -> Figure | None:
     """Draw a column per value of the main setting, and a row per combination of the others.
 
+    A combination without a leader is a tie, unless it is among the ``unclear`` ones.
     Returns None if only one setting varies, or if the map would be illegible.
     """
     import numpy as np
@@ -40,11 +53,15 @@ def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
         return None
     looks = Looks(protocols)
     place = {value: number for number, (value,) in enumerate(columns)}
-    colours = {tier: _colour(tier, looks, len(protocols)) for tier in (each.tiers[0] for each in found.at.values())}
-    cells = [(place[p[found.axis]], y, found.at[p]) for y, fixed in enumerate(rows) for p in lines[fixed]]
+    cells = {
+        (place[point[found.axis]], y): _UNCLEAR if point in unclear else _cell(found.at[point], looks)
+        for y, fixed in enumerate(rows)
+        for point in lines[fixed]
+    }
+    colours = {cell.legend: cell.colour for cell in cells.values()}
     image = np.ones((len(rows), len(columns), 3))
-    for x, y, ranking in cells:
-        image[y, x] = colours[ranking.tiers[0]]
+    for (x, y), cell in cells.items():
+        image[y, x] = cell.colour
     row_labels = tick_labels(rows, _MAX_ROWS)
     column_labels = tick_labels(columns, _MAX_LABELLED_COLUMNS)
     row_inches = max(_ROW_INCHES, 0.15 * max(label.count("\n") + 1 for label in row_labels.values()))
@@ -59,11 +76,12 @@ def winner_map(found: Rankings, protocols: Sequence[str]) -> Figure | None:
             _label_cells(axes, cells, image)
         axes.set_xticks([*column_labels], column_labels.values(), rotation=90 if is_upright else 0)
         axes.set_yticks([*row_labels], row_labels.values())
-        axes.set(xlabel=found.keys[found.axis], ylabel=textwrap.fill(" / ".join(found.others), 30))
+        axes.set_xlabel(LABELS.get(found.keys[found.axis], found.keys[found.axis]))
+        axes.set_ylabel(textwrap.fill(" / ".join(LABELS.get(key, key) for key in found.others), _LABEL_CHARACTERS))
         axes.grid(visible=False)
         axes.tick_params(length=0)
         axes.spines[:].set_visible(False)
-        patches = [Patch(color=colour, label=textwrap.fill(winners_text(t), 50)) for t, colour in colours.items()]
+        patches = [Patch(color=colour, label=textwrap.fill(legend, 50)) for legend, colour in colours.items()]
         figure.legend(handles=patches, loc="outside upper left", fontsize="small", title=found.best, alignment="left")
     return figure
 
@@ -82,23 +100,23 @@ def tick_labels(values: Sequence[tuple[Any, ...]], most: int) -> dict[int, str]:
     }
 
 
-def _colour(tier: Sequence[str], looks: Looks, protocols: int) -> tuple[float, float, float]:
-    """Return a protocol's colour or, for a tie, a pale mixture."""
+def _cell(ranking: Ranking, looks: Looks) -> _Cell:
+    """Give a leader its colour, and several leaders a pale mixture."""
     from matplotlib.colors import to_rgb
 
-    if len(tier) == protocols:
-        return to_rgb(_ALL_TIED)
-    parts = [to_rgb(looks.colour(name)) for name in tier]
-    if len(tier) > 1:
+    leaders = leaders_in(ranking.tiers)
+    if not leaders:
+        return _TIE
+    parts = [to_rgb(looks.colour(name)) for name in leaders]
+    if len(leaders) > 1:
         parts.append(to_rgb("white"))
     red, green, blue = map(fmean, zip(*parts, strict=True))
-    return red, green, blue
+    return _Cell(f"{ranking.lead:.0%}", names_of(leaders), (red, green, blue))
 
 
-def _label_cells(axes: Any, cells: Sequence[tuple[int, int, Ranking]], image: Any) -> None:
+def _label_cells(axes: Any, cells: dict[tuple[int, int], _Cell], image: Any) -> None:
     """Write each winner's lead, and separate the cells."""
-    for x, y, ranking in cells:
-        text = f"{ranking.lead:.0%}" if len(ranking.tiers) > 1 else "tie"
+    for (x, y), (text, _, _) in cells.items():
         axes.text(
             x, y, text, ha="center", va="center", size=7.5, color="white" if image[y, x].mean() < 0.5 else "black"
         )

@@ -3,6 +3,7 @@
 import json
 import math
 import re
+import shlex
 from html import unescape
 from io import StringIO
 from itertools import product
@@ -21,11 +22,13 @@ from text_checks import numbers
 import consensus_bench
 from consensus_bench.cli.report import command
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.study.grid import setups
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.study.charts import charted
 from consensus_bench.report.study.configuration import changed_settings, configuration
 from consensus_bench.report.study.extents import Grid
+from consensus_bench.report.study.notes import moving_clients
 from consensus_bench.report.study.ranking import rank
 from consensus_bench.report.study.sections import StudyReport, print_results, write_study_report
 from consensus_bench.report.study.setup import setup_lines
@@ -124,7 +127,7 @@ def test_the_terminal_output_of_any_grid_fits_one_screen(tmp_path: Path) -> None
     lines = out.getvalue().splitlines()
     assert len(lines) <= 22 and max(map(len, lines)) <= 80
     rows = found.brief().table.rows
-    assert (len(rows), rows[0], rows[-1][:2]) == (12, ["2", "0", "100 ms", "62 ms"], ["2", "98"])
+    assert (len(rows), rows[0], rows[-1][:2]) == (12, ["2", "0", "100 / 100 ms", "62 / ~62 ms"], ["2", "98"])
 
 
 def test_a_change_that_every_line_shares_is_given_with_its_bracket(tmp_path: Path) -> None:
@@ -460,4 +463,55 @@ def test_the_safety_checks_are_not_the_headline_of_a_study_without_a_ranking(tmp
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms p99_ms p50_ms throughput_ops", rows)
     sections = {section.key: section for section in found.sections()}
     assert sections["checks"].result and not sections["answer"].result
-    assert sections["answer"].headline[0].rows == [["1", "100 ms"], ["2", "200 ms"]]
+    assert sections["answer"].headline[0].rows == [["1", "100 / 100 ms"], ["2", "200 / 200 ms"]]
+
+
+@pytest.mark.parametrize("kind", ["study", "throughput"])
+@pytest.mark.parametrize(
+    ("given", "count"),
+    [
+        ({"vary": {"replicas": [3, 5]}}, 5),
+        ({"vary": {"replicas": [3, 4]}, "sites": ["Paris", "Milan", "Zurich"]}, 4),
+        ({"vary": {"sites": ["Paris,Milan,Zurich", "Paris,Milan,London"]}}, 4),
+        ({"vary": {"replicas": [3, 5]}, "client_sites": ["Paris"]}, 0),
+        ({"vary": {"client_sites": ["Paris", "Milan"]}}, 0),
+        ({"vary": {"leader": ["Dublin", "Tokyo"]}}, 0),
+    ],
+)
+def test_clients_that_move_get_the_sites_that_keep_them(kind, given, count, tmp_path):
+    given = {"kind": kind, "protocols": ["raft"], "seeds": [1], **given}
+    planned = prepare_study(given)
+    resolved = setups(
+        {key: value for key, value in planned.data.items() if key != "kind"}, [point for point, _ in planned.points]
+    )
+    rows = [(*point.values(), "raft", 1, site) for point, setup in resolved for site in setup.client_sites]
+    columns = f"{' '.join(given['vary'])} protocol seed {'site' if kind == 'study' else 'bottleneck'}"
+    found = study(tmp_path, kind, columns, rows, scenario=planned.identity(), setup=planned.setup)
+
+    sites = [site for note in moving_clients(found) for site in shlex.split(note.advice)[-1].split(", ")]
+    assert len(sites) == count
+    if sites:
+        assert len(prepare_study(given | {"client_sites": sites}).setup["client_sites"]) == count
+
+
+@pytest.mark.parametrize(("seeds", "best"), [(3, {(0, 2, 1)}), (1, set())])
+def test_elections_that_tie_in_the_median_show_the_lead_in_the_tail(seeds, best, tmp_path):
+    tails = {"raft": 750.0, "multi-paxos": 190.0}
+    rows = [(1, name, seed, 180.0, 170.0, ms) for name, ms in tails.items() for seed in range(seeds)]
+    found = study(tmp_path, "elections", "x protocol seed mean_ms p50_ms p99_ms", rows)
+    table = found.brief().table
+    assert (table.rows, table.best) == ([["1", "170 / 750 ms", "170 / 190 ms"]], best)
+    assert "election" in consensus_bench.plot(tmp_path, "x").spec.label("mean_ms", {})
+
+
+@pytest.mark.parametrize(("injected", "spared"), [("crash:leader@2158847.876us", set()), ("", {(1, "raft")})])
+def test_a_trial_whose_crash_comes_later_is_not_spared(injected, spared, tmp_path):
+    rows = [(1, "multi-paxos", 1, 9.0, "crash:leader@2317ms"), (1, "raft", 1, 9.0, injected)]
+    assert study(tmp_path, "failover", "x protocol seed unavailable_ms injected_faults", rows).spared == spared
+
+
+def test_a_varied_parameter_of_a_trials_fault_is_one_axis(tmp_path):
+    rows = [(rate, "raft", 1, f"lossy-link:all,rate={rate}", "ALL", 900 * rate, 0) for rate in (0.1, 0.2)]
+    found = study(tmp_path, "failover", "fault.rate protocol seed fault site unavailable_ms failed", rows)
+    assert found.keys == ["fault.rate"]
+    assert consensus_bench.plot(tmp_path, "fault.rate").points["unavailable_ms"].tolist() == [90, 180]

@@ -14,6 +14,7 @@ import run_folder
 from click.testing import CliRunner
 from matplotlib.colors import to_hex
 from matplotlib.figure import Figure
+from text_checks import numbers
 
 import consensus_bench
 from consensus_bench.cli import group
@@ -22,6 +23,7 @@ from consensus_bench.report.study.configuration import fixed_conditions
 from consensus_bench.report.study.sections import StudyReport, next_command
 from consensus_bench.report.study.verdict_map import _boxes, verdict_map
 from consensus_bench.report.study.verdicts import Claim, verdicts
+from consensus_bench.report.study.winner_map import winner_map
 
 RAFT = {"mean_ms": 200.0, "p99_ms": 300.0}
 DURATIONS = {20: 101.0, 200: 11.0, 2000: 2.0}
@@ -68,7 +70,8 @@ def study(tmp_path):
         ({"mean_ms": 250, "p99_ms": 200}, 3, Claim("trade-off", ("raft",), ("epaxos",)), True),
         ({"mean_ms": 150, "p99_ms": [290, 290, 500]}, 3, TRADE_OFF, False),
         ({"mean_ms": 150, "p99_ms": 500}, 1, TRADE_OFF, False),
-        ({"mean_ms": 200, "p99_ms": 500}, 1, Claim("tie"), True),
+        ({"mean_ms": 200, "p99_ms": 500}, 1, Claim("uncertain"), True),
+        ({"in_time_share": [1.0, 1.0, 0.5]}, 3, Claim("uncertain"), True),
         ({"mean_ms": math.inf, "p99_ms": math.inf}, 3, Claim("win", ("raft",)), True),
         ({"mean_ms": 150, "p99_ms": 200, "in_time_share": 0.9}, 3, Claim("availability", ("raft",)), True),
         ({"mean_ms": 150, "p99_ms": 200, "count": 333}, 3, Claim("too few operations"), True),
@@ -166,17 +169,19 @@ def test_the_map_draws_every_kind_of_claim(tmp_path):
         "win": {"mean_ms": 100.0},
         "trade-off": {"mean_ms": 100.0, "p99_ms": 600.0},
         "tie": {},
+        "uncertain": {"p99_ms": 600.0},
         "availability": {"in_time_share": 0.5},
         "too few operations": {"count": 5},
     }
     assert {*kinds} == {*get_args(get_type_hints(Claim)["kind"])}
     points = [{"x": x, "y": y} for x, y in product((1, 2), kinds)]
-    [axes] = verdict_map(write(tmp_path, points, lambda point, _: kinds[point["y"]])).axes
+    [axes] = verdict_map(write(tmp_path, points, lambda point, _: kinds[point["y"]], seeds=1)).axes
     titles = [text.get_text() for text in axes.texts if text.get_weight() == "bold"]
     assert titles == [
         "EPaxos is faster",
         "Trade-off",
-        "No clear winner",
+        "Tie",
+        "Unclear",
         "Raft is more available",
         "Too few operations",
     ]
@@ -207,7 +212,7 @@ def test_the_map_states_its_sites_and_a_load_that_does_not_vary(tmp_path, key, w
 def test_the_map_leads_the_report_and_the_suggested_plot_works(study):
     figures = study.figures()
     assert next(figures)[:2] == ("answer", "map")
-    assert next(figures)[2].axes[0].get_xlabel() == "rate", "the chart beside it has the same axes"
+    assert next(figures)[2].axes[0].get_xlabel() == "offered load, ops/s", "the chart beside it has the same axes"
     assert CliRunner().invoke(group, shlex.split(next_command(study.folder))).exit_code == 0
 
 
@@ -216,3 +221,33 @@ def test_a_lead_that_no_value_has_at_every_load_is_counted(tmp_path):
     points = [{"rate": rate, "conflict": conflict} for rate, conflict in ms]
     found = write(tmp_path, points, lambda point, _: {"mean_ms": ms[point["rate"], point["conflict"]]})
     assert found.answer()[0] == "EPaxos has the lower mean in 3 of 6 combinations, and Raft in 2."
+
+
+def test_the_map_of_one_statistic_tells_a_tie_from_an_unclear_result(tmp_path):
+    means = {1: (200, 201, 202), 2: (190, 200, 400), 3: (100, 100, 100)}
+    points = [{"x": x, "y": y} for x, y in product(means, "ab")]
+    found = write(tmp_path, points, lambda point, seed: {"mean_ms": means[point["x"]][seed]})
+    figure = winner_map(found.rankings[found.headline], found.protocols, found.unclear_in(found.headline))
+    assert [text.get_text() for text in figure.axes[0].texts] == ["tie", "?", "50%"] * 2
+
+
+@pytest.mark.parametrize(("first", "said"), [((120, 170, 330), [2, 3, 0]), ((300, 300, 300), [50])])
+def test_only_a_tie_makes_a_threshold_of_a_lead_in_the_tail(first, said, tmp_path):
+    points = [{"x": x} for x in (0, 50, 95)]
+    found = write(tmp_path, points, lambda point, seed: {"mean_ms": 90, "p99_ms": 200 if point["x"] else first[seed]})
+    assert numbers(found.answer()[1].replace("p99", "")) == said
+
+
+def test_cells_have_the_tail_that_decided_and_each_lead_in_bold(tmp_path):
+    tails = {1: (500, 500, 500), 2: (120, 170, 310)}
+    points = [{"x": x} for x in tails]
+    found = write(tmp_path, points, lambda point, seed: {"mean_ms": 90, "p99_ms": tails[point["x"]][seed]})
+    table = found.brief().table
+    assert table.rows == [["1", "200 / 300 ms", "90 / 500 ms"], ["2", "200 / 300 ms", "90 / ~200 ms"]]
+    assert table.best == {(0, 2, 0), (0, 1, 1), (1, 2, 0)}
+
+
+def test_a_number_goes_on_the_x_axis_although_a_name_changes_the_ranking(tmp_path):
+    points = [{"name": name, "n": n} for name, n in product("ab", (3, 5, 7))]
+    found = write(tmp_path, points, lambda point, _: {"mean_ms": 90 if point["name"] == "a" else 400})
+    assert (found.rankings[found.headline].axis, found.grid.axis) == (1, 0)

@@ -1,0 +1,50 @@
+"""Lays out the values of a varied setting along the x axis, so that their labels do not overlap."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Any, Final
+
+_LOG_RATIO: Final = 50
+_CHARACTERS: Final = 40
+"""About this many digits fit along the axis."""
+_USABLE_WIDTH: Final = 0.85
+"""The share of the axes' width that is left for names after the layout and the gaps between them."""
+
+
+def format_numbers(axes: Any, values: Sequence[float]) -> None:
+    """Use a log scale if the values span orders of magnitude, and a tick per value if there is room."""
+    places = sorted(values)
+    if 0 < _LOG_RATIO * places[0] <= places[-1]:
+        axes.set_xscale("log")
+        axes.minorticks_off()
+        axes.locator_params(axis="x", numticks=5)
+        places = [*map(math.log, places)]
+    else:
+        axes.locator_params(axis="x", nbins=6, integer=all(value % 1 == 0 for value in values))
+    axes.xaxis.set_major_formatter("{x:,.9g}")
+
+    digits = max(len(f"{value:,.9g}") for value in values)
+    least_step = (digits + 0.5) / _CHARACTERS * (places[-1] - places[0])
+    if all(high - low >= least_step for low, high in pairwise(places)):
+        axes.set_xticks(sorted(values))
+
+
+def format_names(axes: Any, count: int) -> None:
+    """Give each of ``count`` names an equal width, and turn them upright if one needs more."""
+    axes.set_xlim(-0.5, count - 0.5)
+    widths = [label.get_window_extent().width for label in axes.get_xticklabels()]
+    if any((left + right) / 2 > _USABLE_WIDTH * axes.bbox.width / count for left, right in pairwise(widths)):
+        axes.tick_params(axis="x", rotation=90)
+
+
+def make_room_for_names(axes: Any) -> None:
+    """Enlarge the figure to hold upright names."""
+    figure = axes.figure
+    boxes = [label.get_window_extent() for label in axes.get_xticklabels() if label.get_rotation()]
+    if boxes:
+        needed = len(boxes) * max(box.width for box in boxes) / _USABLE_WIDTH
+        figure.set_figwidth(figure.get_figwidth() * max(1, needed / axes.bbox.width))
+        figure.set_figheight(figure.get_figheight() + max(box.height for box in boxes) / figure.dpi)
