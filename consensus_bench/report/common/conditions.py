@@ -12,9 +12,12 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.failover.trial import fault_name
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
 from consensus_bench.report.common.formatting import Places, display_name, joined, plural
+from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.scenario_rows import fault_text
+from consensus_bench.simulation.faults.kinds import InstantaneousFault
 from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.profiles import find_profile, profile_names
@@ -37,16 +40,46 @@ def run_lines(manifest: Manifest, *, load: str = "", has_faults: bool = False) -
     sites = "; ".join(_sites(manifest, opening=""))
     timeouts = election_timeouts(manifest) if has_faults or _may_time_out(manifest) else ""
     load = ", ".join(filter(None, [*_operations(manifest, load), timeouts]))
-    changes = [*_workload(manifest, _defaults(manifest), after_basics=True), *_overrides(manifest, bool(timeouts))]
+    has_faults = has_faults or _is_disturbed(manifest)
+    changes = [*_workload(manifest, _defaults(manifest), after_basics=True)]
+    changes += _overrides(manifest, bool(timeouts), stated=["client_timeout_ms"] if has_faults else [])
 
     settings = dict(manifest.settings)
+    if _durations(manifest):
+        settings.pop("restart_after", None)
     if manifest.kind == Failover.command:  # each fault has its own trials, and heads their results
         settings.pop("faults", None)
     return [
         f"{'Measured' if manifest.live else 'Simulated'}{sites and ': '}{sites}.",
         f"{'; '.join([load, *changes])}.",
         *fault_lines(settings, Places(manifest).named),
+        *_fault_conditions(manifest, has_faults),
     ]
+
+
+def _fault_conditions(manifest: Manifest, has_faults: bool) -> list[str]:
+    """State the settings without which a downtime cannot be understood, so that every caption has them."""
+    sentences = _durations(manifest)
+    if has_faults and "client_timeout_ms" in manifest.settings:
+        sentences.append(f"The client timeout is {manifest.settings['client_timeout_ms'] / 1000:g} s.")
+    if manifest.has_leader and manifest.settings.get("leader") == "none":
+        sentences.append("Chance picks the first leader.")
+    return [condition(" ".join(sentences))] if sentences else []
+
+
+def _durations(manifest: Manifest) -> list[str]:
+    try:
+        faults = [*map(parse_fault, manifest.settings.get("faults", ()))]
+    except ConfigError:  # a kind or parameter of another release
+        return []
+    lasting = [fault for fault in faults if not isinstance(fault, InstantaneousFault)]
+    spans = [f"for {fault.duration}" if fault.duration else "to the end of the run" for fault in lasting]
+    if len({*spans}) == 1 and lasting == faults:
+        return [f"{'The' if len(faults) == 1 else 'Each'} fault lasts {spans[0]}."]
+
+    named = Places(manifest).named
+    each = [f"{named(fault_name(fault))} {span}" for fault, span in zip(lasting, spans, strict=True)]
+    return [f"Durations: {_first_few(each)}."] if each else []
 
 
 def fault_lines(settings: Mapping[str, Any], with_cities: Callable[[str], str] = str) -> list[str]:
@@ -97,8 +130,11 @@ def _may_time_out(manifest: Manifest) -> bool:
     """Whether the election timeout can be expected to affect a result."""
     settings = manifest.settings
     may_stall = isinstance(settings.get("profile"), Mapping) and "fsync_percentiles_ms" in settings["profile"]
-    is_disturbed = manifest.kind == Failover.command or bool(fault_lines(settings))
-    return _has_scorecard(manifest) or may_stall or is_disturbed or settings.get("leader") == "none"
+    return _has_scorecard(manifest) or may_stall or _is_disturbed(manifest) or settings.get("leader") == "none"
+
+
+def _is_disturbed(manifest: Manifest) -> bool:
+    return manifest.kind == Failover.command or bool(fault_lines(manifest.settings))
 
 
 def _has_scorecard(manifest: Manifest) -> bool:
@@ -162,12 +198,13 @@ def _defaults(manifest: Manifest) -> Scenario:
     return Failover() if manifest.kind == Failover.command else Scenario()
 
 
-def _overrides(manifest: Manifest, after_timeouts: bool = False) -> Iterator[str]:
+def _overrides(manifest: Manifest, after_timeouts: bool = False, stated: Sequence[str] = ()) -> Iterator[str]:
     default = _defaults(manifest)
     hardware = _hardware(manifest)
     if hardware != default.profile:
         yield f"hardware {hardware}"
-    overridden = [*_options(manifest, after_timeouts), *_other_settings(manifest.settings, default)]
+    settings = {key: value for key, value in manifest.settings.items() if key not in stated}
+    overridden = [*_options(manifest, after_timeouts), *_other_settings(settings, default)]
     if overridden:
         yield _first_few(overridden)
 

@@ -13,7 +13,13 @@ from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import Answer, names_of, with_verb
 from consensus_bench.report.answers.downtime import downtime_clauses, timeout_clauses
-from consensus_bench.report.answers.downtime_causes import downtime_causes, repeated_results, thrifty_causes
+from consensus_bench.report.answers.downtime_causes import (
+    downtime_causes,
+    quorum_causes,
+    repeated_results,
+    thrifty_causes,
+    timeout_tails,
+)
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.answers.real_code import failover_caveats
 from consensus_bench.report.common.blocks import Block
@@ -37,11 +43,19 @@ from consensus_bench.report.common.impact import (
     times_by_seed,
     worst_per_trial,
 )
-from consensus_bench.report.common.notes import Note
+from consensus_bench.report.common.notes import Note, condition, notes_among
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.roles import role_lines
-from consensus_bench.report.common.trials import SATURATES, median_elections_ms, ready_when_elected, usually_timed_out
+from consensus_bench.report.common.trials import (
+    SATURATES,
+    has_measured_causes,
+    lacks_quorum,
+    median_elections_ms,
+    ready_when_elected,
+    usually_timed_out,
+    without_cut_off,
+)
 from consensus_bench.report.common.verdicts import (
     MISSED,
     TOLERATED,
@@ -91,7 +105,7 @@ def setup_lines(run: FailoverResults) -> list[str]:
     sites, load, *disturbances = run_lines(run.recorded)
     if len(run.faults) == 1:
         disturbances.insert(0, f"{fault_title(run, run.faults[0])}.")
-    return [*filter(None, [sites, load, *role_lines(run.recorded), " ".join(disturbances)])]
+    return [sites, load, *role_lines(run.recorded), *disturbances]
 
 
 def _block_of_faults(run: FailoverResults, faults: list[str]) -> Block:
@@ -101,8 +115,18 @@ def _block_of_faults(run: FailoverResults, faults: list[str]) -> Block:
         by_verdict.setdefault(fault_answer(run, fault).text, []).append(fault)
     verdicts = [f"With {' or '.join(same)}: {text}" for text, same in by_verdict.items()]
     causes = [cause for fault in faults for cause in _setting_causes(run, fault)]
+    causes += _waits_of_faults(run)
     caveats = [caveat for fault in faults for caveat in fault_answer(run, fault).caveats]
     return Block("failover", verdicts, [*dict.fromkeys([*causes, *caveats])], _table_of_faults(run))
+
+
+def _waits_of_faults(run: FailoverResults) -> list[str]:
+    """Name the waits for a majority or for the client timeout, with their faults unless all have them."""
+    faults_of: dict[str, list[str]] = {}
+    for fault in run.faults:
+        for cause in notes_among(fault_answer(run, fault).causes):
+            faults_of.setdefault(cause, []).append(fault)
+    return [cause if same == run.faults else f"With {' or '.join(same)}: {cause}" for cause, same in faults_of.items()]
 
 
 def concluded_faults(run: FailoverResults) -> list[str]:
@@ -236,19 +260,35 @@ def fault_conclusion(run: FailoverResults, fault: str, opening: str = "") -> str
 def fault_causes(run: FailoverResults, fault: str) -> list[str]:
     """Say in short sentences what the downtime is spent on."""
     trials = headline_trials(run, fault)
-    if outage_measure(trials)[0] != "downtime_ms":
-        return _setting_causes(run, fault)
+    measure, _ = outage_measure(trials)
+    lost_quorum = quorum_causes(trials, measure)
+    if measure != "downtime_ms":
+        return [*lost_quorum, *_setting_causes(run, fault)]
 
     left_out = _decision(run, fault).left_out
     # The verdict explains a wait for the client timeout. Its phases add something only against another election.
     has_ranked_election = trials.loc[~trials["protocol"].isin(left_out), "elect_ms"].notna().any()
     unexplained = [name for name in left_out if left_out[name] != "client timeout" or not has_ranked_election]
     trials = trials[~trials["protocol"].isin(unexplained)]
-    is_cut_off = trials.groupby("protocol")["until_healed"].transform("mean") > 0.5
 
     event = "crash" if run.definition(fault).kind == "crash" else "fault"
-    phases = downtime_causes(trials[~is_cut_off], election_spread_ms(run.recorded.options.values()), event)
-    return [*_isolation(run, fault, unexplained), *phases, *_setting_causes(run, fault), *repeated_results(trials)]
+    spread_ms = election_spread_ms(run.recorded.options.values())
+    return [
+        *lost_quorum,
+        *_isolation(run, fault, unexplained),
+        *downtime_causes(without_cut_off(trials), spread_ms, event, _with_stalled_keys(run, fault)),
+        *timeout_tails(trials, run.recorded.scenario.client_timeout_ms),
+        *_setting_causes(run, fault),
+        *repeated_results(trials),
+    ]
+
+
+def _with_stalled_keys(run: FailoverResults, fault: str) -> Frame:
+    """Return the trials of the protocols in which a key at times waits until a stopped replica is detected."""
+    trials = without_cut_off(headline_trials(run, fault))
+    whole = _whole_trials(run, fault)
+    has_waited = whole["key_stall_ms"].between(whole["detect_ms"], math.inf, "left") & run.definition(fault).stops
+    return trials[trials["protocol"].isin(whole.loc[has_waited, "protocol"])]
 
 
 def _setting_causes(run: FailoverResults, fault: str) -> list[str]:
@@ -264,6 +304,8 @@ def _isolation(run: FailoverResults, fault: str, left_out: list[str]) -> list[st
     """Say if sites waited for their links to heal and, unless the verdict does, how long the others were down."""
     rows = compared_trials(run, fault)
     rows = rows[~rows["protocol"].isin(left_out) & (rows["site"] != ALL)]
+    if run.definition(fault).kind == "partition" and has_measured_causes(rows):
+        rows = rows.assign(until_healed=rows["until_healed"].mask(lacks_quorum(rows), 1))
     by_protocol = worst_per_trial(rows, "downtime_ms").groupby("protocol")["until_healed"].mean()
     protocols = [name for name in run.protocols if by_protocol.get(name, 0) > 0.5]
     if not protocols:
@@ -278,7 +320,7 @@ def _isolation(run: FailoverResults, fault: str, left_out: list[str]) -> list[st
     under = "" if len(protocols) == len(run.protocols) else f" under {joined(map(display_name, protocols))}"
     until = f"down until the {run.definition(fault).kind.replace('-', ' ')} ends{under}"
     if len(sites) == len(shares):
-        return [f"Every site is {until}."]
+        return [] if lacks_quorum(rows).any() else [f"Every site is {until}."]
     subject = f"{joined(sites) or 'The isolated site'} {'are' if len(sites) > 1 else 'is'}"
     if "crashed" in rows:
         return [f"{subject} {until}."]
@@ -408,7 +450,8 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
         return _lost_requests(_whole_trials(run, fault), timeout_ms)
 
     groups = site_groups(compared_trials(run, fault), run.surviving_sites(fault))
-    if FAULT_SITE not in groups or getattr(run.definition(fault), "connections", "") == "close":
+    retries_at_once = getattr(run.definition(fault), "connections", "") == "close"
+    if FAULT_SITE not in groups or (retries_at_once and not has_measured_causes(run.trials)):
         return ""
 
     fault_site = groups.pop(FAULT_SITE)
@@ -418,12 +461,12 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
         return ""
 
     everywhere = _timed_out(run, other_sites)
-    wait = f"wait {timeout_ms / 1000:g} s before they retry (--client-timeout)"
+    wait = f"wait for the client timeout of {timeout_ms / 1000:g} s"
     some = "" if len(own) == fault_site["protocol"].nunique() else f" under {names_of(own)}"
     if everywhere == own or not len(other_sites):
-        return f"All clients{some} {wait}."
+        return condition(f"All clients{some} {wait}.")
     also = f", and under {names_of(everywhere)} so do all others" if everywhere else ""
-    return f"Clients of the faulty replica{some} {wait}{also}."
+    return condition(f"Clients of the faulty replica{some} {wait}{also}.")
 
 
 def _lost_requests(trials: Frame, timeout_ms: float) -> str:

@@ -49,7 +49,8 @@ def setup_lines(study: StudyRuns) -> list[str]:
     if not shared.sites:
         sites = " ".join([sites, *replica_lines(study.recorded, study.results)])
     reads = [] if "reads" in stored["varied_options"] else read_lines(shared)
-    others += [*_tested_fault(study, shared), *_cluster(study, shared), *reads, *stale, *target_lines(shared)]
+    others[1:1] = _tested_fault(study, shared)  # after the load
+    others += [*_cluster(study, shared), *reads, *stale, *target_lines(shared)]
     return [sites, *others, f"{heading}."]
 
 
@@ -125,8 +126,6 @@ def _cluster(study: StudyRuns, shared: Manifest) -> list[str]:
     has_fixed_roles = shared.sites and shared.roles.keys() == study.recorded.roles.keys()
     lines = [*role_lines(shared), *voter_lines(shared)] if has_fixed_roles else role_lines(study.recorded)
     leader = shared.settings.get("leader", "best") if shared.has_leader else "best"
-    if leader == "none":
-        lines.append("With leader=none, each run elects its leader, whose site affects the results.")
-    elif leader != "best" and not shared.sites:  # otherwise the list of sites marks it
+    if leader not in ("best", "none") and not shared.sites:  # otherwise the list of sites marks it
         lines.append(f"Leader: {leader}.")
     return [*lines, *spread_lines(shared)]
