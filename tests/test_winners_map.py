@@ -25,13 +25,19 @@ def trial(name, epaxos):
 
 @pytest.mark.parametrize(
     ("epaxos", "verdict"),
-    [((80, 205), "epaxos"), ((80, 300), "trade-off"), ((98, 300), "raft"), ((98, 205), "no winner")],
+    [((80, 205), "epaxos"), ((80, 300), "trade-off"), ((98, 300), "raft"), ((98, 205), "tie")],
 )
 def test_the_verdict_uses_the_mean_and_the_p99(epaxos, verdict):
     assert winner_runs.verdict(trial(BASE, epaxos)) == verdict
 
 
-@pytest.mark.parametrize(("other", "drawn", "cause"), [((70, 190), "epaxos", ""), ((80, 300), "no winner", "other")])
+def test_tails_that_differ_without_confirmation_are_no_tie():
+    rows = trial(BASE, (98, 260))
+    rows.loc[rows["protocol"] == "epaxos", "sites_p99_ms"] = [190, 200, 390, 260]
+    assert winner_runs.verdict(rows) == "unclear"
+
+
+@pytest.mark.parametrize(("other", "drawn", "cause"), [((70, 190), "epaxos", ""), ((80, 300), "unclear", "other")])
 def test_a_verdict_that_another_trial_changes_is_drawn_without_a_winner(other, drawn, cause):
     cell = winners.cells(pd.concat([trial(BASE, (80, 200)), trial("other", other)])).loc[CELL]
     assert (cell["verdict"], cell["overturned_by"], cell["margin"]) == (drawn, cause, pytest.approx(0.2))
@@ -51,7 +57,7 @@ def test_the_page_matches_the_csv_file_and_each_coloured_cell_passed_its_trials(
     assert (folder / "winners.md").read_bytes() == (winners.FOLDER / "winners.md").read_bytes()
     runs = winners.read()
     trials = runs.groupby(list(Cell._fields))["trial"].unique()
-    for cell, verdict in winners.cells(runs).query("verdict != 'no winner'")["verdict"].items():
+    for cell, verdict in winners.cells(runs).query("verdict not in ('tie', 'unclear')")["verdict"].items():
         assert [*trials[cell]] == [BASE, *winner_runs.challengers(verdict)]
 
 

@@ -31,13 +31,14 @@ from consensus_bench.experiments.study.settings import StudyOptions
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Run a benchmark over a grid of parameter values, and write a report and one table of all results.
 
-    In --vary, KEY is a flag name with underscores, or PROTOCOL.OPTION. If the values contain commas, as lists of sites
-    do, separate them with semicolons. STUDY.toml is a scenario file with a [vary] table; every study saves one in its
-    folder.
+    In --vary, KEY is a flag name with underscores, PROTOCOL.OPTION or fault.PARAMETER. If the values contain commas, as
+    lists of sites do, separate them with semicolons. STUDY.toml is a scenario file with a [vary] table; every study
+    saves one in its folder.
 
     \b
-    consensus-bench study --vary clients=1,10,100 --vary conflict=0:50:10 --runs 10
-    consensus-bench study --vary "sites=Virginia,Dublin,Tokyo;Virginia,Oregon,Dublin" --vary leader=best,Virginia
+    consensus-bench study --vary conflict=0,10,25,50
+    consensus-bench study --fault slow-link:leader@0 --vary fault.delay_ms=0:40:10 --rate 200
+    consensus-bench study --vary "sites=Virginia,Dublin,Tokyo;Virginia,Oregon,Dublin" --client-sites London
     consensus-bench study --vary clients=1,10 --out results/runs/part-2 --shard 2/3
 
     In Python, pandas.read_parquet("DIR/results") returns a row per run, protocol, site and metric.

@@ -18,9 +18,9 @@ from tools.results.winner_runs import (
     CLIENTS,
     CONFLICTS,
     DISTANCES_KM,
-    NO_WINNER,
     PROTOCOLS,
     TRIALS,
+    UNCLEAR,
     Cell,
     measure_cell,
     verdict,
@@ -55,7 +55,7 @@ def cells(runs: pd.DataFrame) -> pd.DataFrame:
         tail = pooled["sites_p99_ms"]
         found.append(
             Cell(*cell)._asdict()
-            | {"verdict": NO_WINNER if overturned else verdicts[BASE], "base_verdict": verdicts[BASE]}
+            | {"verdict": UNCLEAR if overturned else verdicts[BASE], "base_verdict": verdicts[BASE]}
             | {"overturned_by": overturned, "other_verdict": verdicts.get(overturned, "")}
             | {"margin": 1 - mean["epaxos"] / mean["raft"]}
             | {f"{name}_mean_ms": mean[name] for name in PROTOCOLS}
@@ -70,7 +70,8 @@ def _name(outcome: str) -> str:
 
 def _colours() -> dict[str, str]:
     looks = Looks(PROTOCOLS)
-    return {name: looks.colour(name) for name in reversed(PROTOCOLS)} | {"trade-off": "#F0E442", NO_WINNER: "#E6E6E6"}
+    without_winner = {"trade-off": "#F0E442", "tie": "#BBBBBB", UNCLEAR: "#EEEEEE"}
+    return {name: looks.colour(name) for name in reversed(PROTOCOLS)} | without_winner
 
 
 def _panel(axes: Axes, found: pd.DataFrame) -> None:
@@ -101,12 +102,14 @@ def _draw(found: pd.DataFrame) -> Figure:
         axes.set_title(title, size=10)
     figure.supxlabel("writes on the hot key, %", size=10)
     figure.supylabel("minimum distance between replicas, km", size=10)
-    handles = [Patch(color=colour, label=_name(name)) for name, colour in _colours().items()]
+    handles = [
+        Patch(color=colour, label=_name(name)) for name, colour in _colours().items() if name in {*found["verdict"]}
+    ]
     title = (
         f"Load: {TRIALS[BASE].clients} closed-loop clients at each of five sites\n"
         "Number: EPaxos' lead in mean latency, %\nColour: verdict by mean and p99; * if it did not hold"
     )
-    layout = {"loc": "outside upper center", "ncols": 4, "handlelength": 1, "columnspacing": 1}
+    layout = {"loc": "outside upper center", "ncols": len(handles), "handlelength": 1, "columnspacing": 1}
     figure.legend(handles=handles, title=title, **layout).get_title().set_multialignment("center")
     return figure
 
