@@ -28,6 +28,9 @@ OVERLOADED: Final = 1.03
 """Above this utilization a resource's queue grows, even if client latency does not show it."""
 _CROWDED: Final = 0.9
 """Above this utilization of a NIC, catch-up traffic competes with new commands."""
+_NEGLIGIBLE: Final = 0.02
+"""Heartbeats may take this share of a slowed CPU, but at most ``_MAX_INFLATION`` times their real share."""
+_MAX_INFLATION: Final = 10.0
 
 
 class Probe(msgspec.Struct, frozen=True):
@@ -114,13 +117,24 @@ def longer_timers(options: Options, factor: float) -> dict[str, Any]:
     return timers
 
 
+def _heartbeat_inflation(settings: Settings, options: Options) -> float:
+    """Return the factor by which a slowdown may raise the heartbeats' share of the CPU, to keep the timers short.
+
+    With many groups or a slow CPU, they are a real share of the load, which must stay the same.
+    """
+    if has_several_groups(settings):
+        return 1.0
+    round_us = (len(settings.geography.replicas) - 1) * (settings.profile.receive_us + settings.profile.send_us)
+    share = round_us / (1000 * options.heartbeat_ms)
+    return min(max(1.0, _NEGLIGIBLE / share), _MAX_INFLATION) if share else _MAX_INFLATION
+
+
 def slowed(settings: Settings, factor: float) -> Settings:
     """Return ``settings`` with capacity and load divided by ``factor``. This preserves utilization but not latency."""
     if factor == 1:
         return settings
     options = make_options(find_protocol(settings.protocol), settings.options, len(settings.geography.replicas))
-    # The heartbeats of many groups are a real share of the load, which must stay the same.
-    changes = longer_timers(options, factor if has_several_groups(settings) else max(1.0, factor / 10))
+    changes = longer_timers(options, max(1.0, factor / _heartbeat_inflation(settings, options)))
     for name in ("window", "max_inflight"):
         if limit := getattr(options, name, 0):
             changes[name] = max(1, round(limit / factor))

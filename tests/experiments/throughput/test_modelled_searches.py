@@ -138,3 +138,10 @@ def test_a_few_batches_that_look_like_a_backlog_do_not_change_the_estimate():
     found = Findings(search, seems_saturated_at_first)
     assert [probe.saturated for probe in found.probes] == [False, True, False]
     assert (found.capacity.ops, found.capacity.probe.slowdown) == (pytest.approx(BATCHED), 1)
+
+
+@pytest.mark.parametrize(("receive_us", "heartbeat_ms"), [(50, 200), (250, 500), (2000, 2000)])
+def test_heartbeats_take_no_large_share_of_a_slowed_cpu(receive_us, heartbeat_ms):
+    """At full scale, two replies in 100 ms take 0.1, 0.5 and 4 % of the CPU. Slowed, they take 1, 2 and 4 %."""
+    [search] = searches(prepare(make_throughput(ROUND | {"profile": {"base": "zero", "receive_us": receive_us}})))
+    assert search.settings(100, slowdown=20).options["heartbeat_ms"] == pytest.approx(heartbeat_ms)
