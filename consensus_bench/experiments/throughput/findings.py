@@ -19,6 +19,7 @@ from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.causes import NETWORK, TCP_WINDOW, explained, last_leader
 from consensus_bench.experiments.throughput.hot_key import STEP, KeyCheck, lowest_collapse
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
+from consensus_bench.experiments.throughput.latency_target import TargetSearch
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, SLOWED_RATE, Search, as_variant
 from consensus_bench.experiments.throughput.search import (
     NO_LOAD,
@@ -30,7 +31,6 @@ from consensus_bench.experiments.throughput.search import (
     find_capacity,
     highest_passing,
     predicted,
-    within_slo,
 )
 from consensus_bench.experiments.throughput.sweep import sweep_run
 from consensus_bench.simulation.workload import Workload
@@ -105,6 +105,8 @@ class Findings:
         """Under a lasting fault, the run at a light load."""
         self.keep_up_ops: float | None = None
         """The highest load at which all replicas keep up, if some do not at the maximum."""
+        self.target_range: tuple[float, float] | None = None
+        """With an SLO, the loads between which the probes cannot tell whether it is met."""
         self.key_runs: list[Run] = []
         """Those of ``runs`` that check the hottest key."""
         self._result_of = result_of
@@ -112,7 +114,7 @@ class Findings:
         with suppress(_NoResult):
             found = self._measure() if search.variant == "configured" else self._checked_estimate()
             found = explained(search, found)
-            capacity = within_slo(self._probe, found, search.slo) if search.slo else found
+            capacity = self._within_target(found) if search.slo else found
             if search.checks_lag and capacity.probe and self.lagging(capacity.probe):
                 lagging_ops = min(capacity.ops, capacity.probe.offered_ops)
                 self.keep_up_ops = round(highest_passing(self._keeps_up, lagging_ops), 1)
@@ -136,6 +138,12 @@ class Findings:
         """Whether replicas are behind at the maximum, but only because a fault has stopped them."""
         probe = self.capacity.probe if self.capacity else None
         return bool(probe and _falling_behind(probe) and not self.lagging(probe))
+
+    def _within_target(self, saturation: Capacity) -> Capacity:
+        target = TargetSearch(self.search, saturation, self._probe_with)
+        found = target.capacity()
+        self.target_range = target.range_around(found.ops)
+        return found
 
     def _keeps_up(self, rate: float) -> bool:
         search = self.search

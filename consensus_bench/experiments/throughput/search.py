@@ -143,17 +143,24 @@ def highest_passing(passes: Callable[[float], bool], failing: float) -> float:
     return low
 
 
+def targeted(probe: Probe, name: str) -> tuple[Latencies, str]:
+    """Return the latencies to which a target such as ``read_commit_p99_ms`` applies, and the name of its field."""
+    kind, plain = split_kind(name)
+    metric = "commit" if plain.startswith("commit_") else "execute"
+    numbers = probe.numbers
+    latencies = numbers.by_kind.get(prefixed(kind, metric), Latencies(0)) if kind else getattr(numbers, metric)
+    return latencies, plain.removeprefix(f"{metric}_")
+
+
 def meets(probe: Probe, slo: Mapping[str, float]) -> bool:
     """Whether the load is sustained within all latency targets, such as ``p99_ms`` or its variant for reads.
 
     A target for reads or writes is not met without enough samples of that kind.
     """
     for name, target_ms in slo.items():
-        kind, plain = split_kind(name)
-        metric = "commit" if plain.startswith("commit_") else "execute"
-        numbers = probe.numbers
-        latencies = numbers.by_kind.get(prefixed(kind, metric), Latencies(0)) if kind else getattr(numbers, metric)
-        value = getattr(latencies, plain.removeprefix(f"{metric}_"))
+        kind, _ = split_kind(name)
+        latencies, statistic = targeted(probe, name)
+        value = getattr(latencies, statistic)
         if value is None or value > target_ms or (kind and latencies.count < samples_needed(name)):
             return False
     return not probe.saturated

@@ -142,7 +142,7 @@ def _configuration(findings: Findings) -> Row:
 def capacity_range(findings: Findings) -> tuple[float, float]:
     """Return the capacity if the fitted cost per dependency were twice as high, and if it were 0.
 
-    The limit of a hot key lies below the next higher rate of its check.
+    The limit of a hot key lies below the next higher rate of its check. A latency target adds its own range.
     """
     found = findings.capacity
     search = findings.search
@@ -153,6 +153,9 @@ def capacity_range(findings: Findings) -> tuple[float, float]:
     low = high = found.ops
     if found.probe and found.probe.utilization:
         low, high = (found.ops * found.probe.speedup_if(dependency_factor=factor) for factor in (2, 0))
+    if findings.target_range:
+        low = min(low, findings.target_range[0])
+        high = max(high, findings.target_range[1])
     return round(low, 1), math.inf if found.resource == NOT_SATURATED else round(high, 1)
 
 

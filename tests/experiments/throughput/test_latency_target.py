@@ -1,0 +1,61 @@
+"""The search for the load that meets a latency target, against systems whose short runs mislead."""
+
+import pytest
+from model_system import ROUND, Model
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.metrics.latency import Latencies
+from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.experiments.throughput.settings import make_throughput
+from consensus_bench.experiments.throughput.tables import capacity_range
+
+
+def seconds_of(run):
+    return run.settings.duration_s - run.settings.warmup_s
+
+
+def search(p99_ms, mean_ms=lambda _rate: 100, spread_ms=10, **changes):
+    """Search for a p99 of 300 ms. ``p99_ms`` is a function of a probe's rate and length."""
+
+    def system(run):
+        rate = run.settings.workload.rate
+        ms = p99_ms(rate, seconds_of(run))
+        latencies = Latencies(round(rate * seconds_of(run)), mean_ms(rate), ms / 2, p95_ms=ms - spread_ms, p99_ms=ms)
+        result = Model()(run)
+        return replace(result, numbers=replace(result.numbers, execute=latencies))
+
+    [planned] = searches(prepare(make_throughput(ROUND | {"slo": {"p99_ms": 300}, "load_rates": []} | changes)))
+    return Findings(planned, system)
+
+
+@pytest.mark.parametrize("error_ms", [-60, 60])
+def test_a_few_slow_operations_do_not_decide(error_ms):
+    found = search(lambda rate, seconds: 240 + rate / 10 + (error_ms if rate * seconds < 10_000 else 0))
+    low, high = capacity_range(found)
+    assert 600 / 1.04 <= found.capacity.ops <= 600
+    assert 500 < low < 600 < high < 700
+
+
+def test_a_target_that_idle_machines_miss_is_not_met():
+    assert search(lambda _rate, seconds: 305 if seconds > 30 else 295).capacity.ops == 0
+
+
+@pytest.mark.parametrize(
+    "reason",
+    [{"mean_ms": lambda rate: 120 if rate < 1000 else 100}, {"options": {"*": {"batch_size": 2, "batch_ms": 5}}}],
+)
+def test_a_system_that_is_slower_when_idle_can_meet_the_target(reason):
+    assert search(lambda rate, _seconds: 305 if rate < 1000 else 295, **reason).capacity.ops > 6000
+
+
+def test_a_flat_curve_with_a_long_tail_gives_a_wide_range():
+    """At 1,000 ops/s, a probe of 20 s has an error of 1.4 × 50 ms / ln 5 / √20 = 10 ms."""
+    low, high = capacity_range(search(lambda rate, _seconds: 280 + rate / 50, spread_ms=50))
+    assert 450 < low < 620 and 1600 < high < 3100
+
+
+@pytest.mark.parametrize(("ms", "changes"), [(150, {}), (1000, {}), (295, {"faults": ["crash:C@1+0.2"]})])
+def test_probes_stay_short_far_from_the_target_and_under_a_passing_fault(ms, changes):
+    assert max(map(seconds_of, search(lambda *_: ms, **changes).runs)) <= 8
