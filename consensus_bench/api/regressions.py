@@ -19,6 +19,7 @@ from consensus_bench.report.common.estimates import plus_minus
 from consensus_bench.report.common.page import Section, Table, number, section_html
 from consensus_bench.report.common.style import literal_text, mark_omitted, svg, why_omitted
 from consensus_bench.report.diff import Change, compare_folders
+from consensus_bench.report.diff_tables import release_of
 from consensus_bench.report.frames import split_by
 from consensus_bench.report.readers import verdict_notes
 
@@ -42,6 +43,8 @@ class DiffResult(msgspec.Struct, frozen=True):
     """The metrics that are not compared, because the two runs define them differently."""
     warnings: list[str] = []
     """Why a protocol does not recover in one of the runs, and which faults missed it."""
+    releases: tuple[str, ...] = ()
+    """The versions that wrote the two runs, before and after."""
 
     @property
     def regressions(self) -> list[Change]:
@@ -125,6 +128,8 @@ class DiffResult(msgspec.Struct, frozen=True):
             text.append(
                 f"  {name}: {' -> '.join(shorten(json.dumps(value, ensure_ascii=False), 100) for value in pair)}"
             )
+        if len({*self.releases}) > 1:
+            text.append(f"the releases differ: {' -> '.join(self.releases)}")
         if self.redefined:
             text.append(f"not compared, because the runs define them differently: {', '.join(self.redefined)}")
         if self.unconfirmed:
@@ -185,4 +190,5 @@ def diff(before: str | PathLike[str], after: str | PathLike[str], *, threshold: 
     new = verdict_notes(Path(after))
     warnings = [f"{'both' if note in new else 'before'}: {note}" for note in old]
     warnings += [f"after: {note}" for note in new if note not in old]
-    return DiffResult(found, differences(Path(before), Path(after)), tolerated, redefined, warnings)
+    releases = (release_of(Path(before)), release_of(Path(after)))
+    return DiffResult(found, differences(Path(before), Path(after)), tolerated, redefined, warnings, releases)

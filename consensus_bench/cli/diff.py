@@ -49,7 +49,8 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             for each in compared
         ]
         outcome = {"ok": not regressions, "settings_that_differ": settings, "settings": values, "changes": rows}
-        click.echo(json.dumps(outcome | {"redefined": result.redefined, "warnings": result.warnings}, indent=1))
+        outcome |= {"releases": result.releases, "redefined": result.redefined, "warnings": result.warnings}
+        click.echo(json.dumps(outcome, indent=1))
     else:
         section = result.section()
         for line in section.text:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from statistics import fmean, median, stdev
 from typing import Any, Final
@@ -18,7 +18,7 @@ from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.metrics.definition import RATE, samples_needed
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
 from consensus_bench.experiments.runs.saved_settings import differences
-from consensus_bench.report.diff_tables import METRICS, OF_KIND, Compared, read_compared
+from consensus_bench.report.diff_tables import METRICS, OF_KIND, Compared, corrected_between, read_compared
 from consensus_bench.report.frames import Frame
 
 LESS_IS_WORSE: Final = tuple(name for name, metric in METRICS.items() if metric.better == "higher")
@@ -90,15 +90,16 @@ def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]
         raise ConfigError(f"diff: {before} and {after} are of different kinds, or different settings vary in them")
     if not old.table.index.isin(new.table.index).any():
         raise ConfigError(f"diff: {before} and {after} have no protocol with the same seed in common")
-    return compare_runs(old, new)
+    return compare_runs(old, new, corrected_between(before, after, old.kind))
 
 
-def compare_runs(old: Compared, new: Compared) -> tuple[list[Change], list[str]]:
-    """Like ``compare_folders``, for the values of two folders that are comparable."""
+def compare_runs(old: Compared, new: Compared, corrected: Collection[str] = ()) -> tuple[list[Change], list[str]]:
+    """Like ``compare_folders``, for the values of two folders that are comparable, except in ``corrected``."""
     keys = list(map(str, old.table.index.names))
     both = old.table.join(new.table.add_suffix(" after"), how="inner")
     shared = [column for column in old.table.columns if column in new.table and not _is_redundant(column, old, new)]
-    redefined = [column for column in shared if old.definitions.get(column) != new.definitions.get(column)]
+    unlike = {column for column in shared if old.definitions.get(column) != new.definitions.get(column)}
+    redefined = [column for column in shared if column in unlike or column in corrected]
     tested: list[tuple[Change, float]] = []
     for key, rows in both.groupby(keys[:-1], sort=False, observed=True):
         where = dict(zip(keys, key, strict=False))

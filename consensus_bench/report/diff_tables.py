@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator
+import re
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE, MAXIMA, SCORECARD_LATENCIES
+from consensus_bench.experiments.comparison.leader_crash import WAITS
+from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE, DOWNTIMES, MAXIMA, SCORECARD_LATENCIES
 from consensus_bench.experiments.elections import tables as elections
 from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
@@ -37,6 +39,16 @@ METRICS: Final = {name: each for table in (*OF_KIND.values(), BY_PROTOCOL.metric
 _WEIGHTED: Final = (*SCORECARD_LATENCIES, *variants(SCORECARD_LATENCIES))
 _BY_METHOD: Final = ("max_throughput_batched_ops", "failover_ms", "failover_worst_site_ms")
 """The scorecard's other columns that the two versions of the method define differently (docs/compatibility.md)."""
+_DOWNTIMES_BY_KIND: Final = {
+    "failover": ("downtime_ms", "other_sites_ms", "key_stall_ms", "elect_ms"),
+    "compare": tuple(name for name in DOWNTIMES if name not in WAITS),
+}
+_CORRECTED_IN: Final[dict[tuple[int, ...], Mapping[str, Sequence[str]]]] = {
+    (0, 8, 0): _DOWNTIMES_BY_KIND,
+    (0, 9, 0): _DOWNTIMES_BY_KIND,
+    (0, 10, 0): {"slo": ("max_throughput_ops", "cpu_us_per_op")},
+}
+"""The columns that a release measures differently under their old names, by kind of run. "slo" is a search with one."""
 
 
 class Compared(NamedTuple):
@@ -92,6 +104,30 @@ def read_compared(folder: Path) -> Compared:
         definitions |= _scorecard_definitions(run)
     table = pd.concat([*reported, table], axis=1)
     return Compared(kind, table.loc[:, ~table.columns.duplicated()], by_site, definitions)
+
+
+def release_of(folder: Path) -> str:
+    """Return the version that wrote ``folder``."""
+    return Manifest.of(read_manifest(folder) or {}).code.version
+
+
+def corrected_between(before: Path, after: Path, kind: str) -> set[str]:
+    """Return the columns that only one of two folders has in their corrected form."""
+    older, newer = sorted((before, after), key=_version)
+    kind = "slo" if _has_target(older) else kind
+    passed = [columns for release, columns in _CORRECTED_IN.items() if _version(older) < release <= _version(newer)]
+    return {name for columns in passed for name in columns.get(kind, ())}
+
+
+def _version(folder: Path) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", release_of(folder))[:3]))
+
+
+def _has_target(folder: Path) -> bool:
+    """A study may vary its latency target."""
+    settings = Manifest.of(read_manifest(folder) or {}).settings
+    tables = [settings, settings.get("vary", {}), *settings.get("points", ())]
+    return any(value for table in tables for key, value in table.items() if key.partition(".")[0] == "slo")
 
 
 def _weighted(rows: Frame, by: list[str], shares: dict[str, float], *, has_percentiles: bool) -> Iterator[Series]:

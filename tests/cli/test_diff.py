@@ -322,3 +322,34 @@ def test_an_estimate_with_batches_has_more_noise(tmp_path: Path, factor: float, 
     rows["max_throughput_ops"] *= factor
     rows.to_csv(after / "capacity.csv", index=False)
     assert worse(reference, after) == {f"max_throughput{variant}_ops" for variant in variants}
+
+
+DOWN: Final = {"downtime_ms", "other_sites_ms", "key_stall_ms", "elect_ms"}
+TARGETED: Final = {"max_throughput_ops", "cpu_us_per_op"}
+
+
+@pytest.mark.parametrize(
+    ("kind", "settings", "releases", "skipped"),
+    [
+        ("throughput", {"slo": {"p99_ms": 300}}, ["0.9.0", "0.10.0"], TARGETED),
+        ("throughput", {"slo": {"p99_ms": 300}}, ["0.10.0", "0.11.0.dev1"], set()),
+        ("throughput", {"vary": {"slo.p99_ms": [300]}}, ["0.10.0", "0.3.0"], TARGETED),
+        ("throughput", {"slo": {}}, ["0.9.0", "0.10.0"], set()),
+        slow_if(True, "failover", {}, ["0.8.0", "0.10.0"], DOWN),
+        slow_if(True, "failover", {}, ["0.9.0", "0.10.0"], set()),
+    ],
+)
+def test_only_the_columns_that_a_release_corrected_are_not_judged(tmp_path, kind, settings, releases, skipped):
+    file, declared = DECLARED[kind]
+    folders = [unpack("0.9.0", kind, tmp_path / release) for release in releases]
+    for factor, folder, release in zip((1, 2), folders, releases, strict=True):
+        values = {name: factor if each.better == "lower" else 1 / factor for name, each in declared.metrics.items()}
+        pd.read_csv(folder / file).assign(**values).to_csv(folder / file, index=False)
+        manifest = json.loads((folder / "manifest.json").read_bytes())
+        manifest["code"]["version"] = release
+        manifest["scenario"] |= settings
+        (folder / "manifest.json").write_text(json.dumps(manifest))
+
+    found = json.loads(diff(*map(str, folders), "--json")[1])
+    assert (found["releases"], {*found["redefined"]}) == (releases, skipped)
+    assert {each["measure"] for each in found["changes"] if each["worse"]} == {*declared.metrics} - skipped
