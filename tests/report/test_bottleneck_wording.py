@@ -50,9 +50,9 @@ def test_an_unexplained_limit_and_a_search_without_costs_claim_no_more() -> None
 
 @pytest.mark.parametrize(
     ("ops", "message_us", "batch_size", "shares"),
-    [(1600, 100, 100, ["80"]), (1800, 100, 100, []), (1600, 250, 100, []), (1600, 100, 1, [])],
+    [(1600, 100, 100, ["80"]), (1800, 100, 100, []), (1600, 250, 100, []), (1600, 100, 1, ["80"])],
 )
-def test_a_cpu_that_executes_batches_is_said_not_to_be_full(ops, message_us, batch_size, shares):
+def test_a_cpu_that_mostly_executes_is_said_not_to_be_full(ops, message_us, batch_size, shares):
     row = search("raft", ops=ops, bottleneck_us_per_op=500, message_us_per_op=message_us, batch_size=batch_size)
     [cause] = full_causes(maxima(row))
     assert re.findall(r"(\d+) %", cause) == shares

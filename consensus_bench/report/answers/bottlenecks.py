@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final, TypeAlias
 
-from consensus_bench.experiments.throughput.causes import DISK, NETWORK
+from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK
 from consensus_bench.experiments.throughput.search import BUSY, LATENCY_TARGET, NO_LOAD, NOT_SATURATED, UNEXPLAINED
 from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.formatting import joined
@@ -13,6 +13,7 @@ from consensus_bench.report.common.maxima import ExplainedMaximum
 
 _Maxima: TypeAlias = Mapping[str, ExplainedMaximum]
 _NEARLY_ALL: Final = 0.9
+_SHARED_CORE: Final = "replicas wait for each other: the model executes commands on the core that handles messages"
 _NEVER_MET: Final = "never met"
 _BARELY_MET: Final = "barely met"
 _WITHOUT_RESOURCE: Final = {
@@ -99,12 +100,12 @@ def _limit(maximum: ExplainedMaximum, operation: str, named: Callable[[str], str
 
 
 def _stalls(maximum: ExplainedMaximum) -> str:
-    """Explain a CPU that limits the load although it is not full, if it mostly executes batches."""
+    """Explain a CPU that limits the load although it is not full, if it mostly executes commands."""
     cost_us = maximum.cost.bottleneck_us_per_op or 0
     busy = maximum.capacity.ops * cost_us / 1e6
     mostly_executes = 2 * (maximum.cost.message_us_per_op or 0) < cost_us
-    if busy < BUSY and mostly_executes and (maximum.batch_size or 1) > 1:
-        return f"; it is only {100 * busy:.0f} % busy, because replicas wait for each other to execute their batches"
+    if maximum.resource == CPU and busy < BUSY and mostly_executes:
+        return f"; it is only {100 * busy:.0f} % busy, because {_SHARED_CORE}"
     return ""
 
 

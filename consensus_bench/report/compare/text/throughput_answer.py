@@ -13,7 +13,12 @@ from consensus_bench.report.answers.throughput import lone_leader_verdict, maxim
 from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
 from consensus_bench.report.common.notes import Note, condition
-from consensus_bench.report.compare.samples.decisions import choice_decision, deciding_choice, throughput_decision
+from consensus_bench.report.compare.samples.decisions import (
+    choice_decision,
+    deciding_choice,
+    lacks_batched_rival,
+    throughput_decision,
+)
 from consensus_bench.report.compare.samples.option_choices import (
     Choice,
     by_cpu_cost,
@@ -55,13 +60,17 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
         text = maximum_verdict(cited, throughput_cell)
         if cited.values != decision.values:
             text = f"{text.removesuffix('.')} before tuning."
+    elif lacks_batched_rival(run):
+        text = maximum_verdict(decision, throughput_cell, condition=_CONDITIONS["unbatched"])
+        text = text if decision.winners else f"{text.removesuffix('.')}, without batching."
     else:
         text = maximum_verdict(decision, throughput_cell, has_reads=run.recorded.workload.reads > 0)
     is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
     causes = _causes(run, printed_maxima(run, best=is_about_best))
     exceptions = (_conditional_verdict(run, choice, choice_decision(run, choice)),) if choice else ()
     limits = (*exceptions, *_doubts(run))
-    return Answer("throughput", decision, text, {"options": "best"}, causes, limits, caveats, cited)
+    options = "configured" if lacks_batched_rival(run) else "best"
+    return Answer("throughput", decision, text, {"options": options}, causes, limits, caveats, cited)
 
 
 def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:
