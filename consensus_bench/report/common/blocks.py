@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from consensus_bench.report.common.brief import Brief, print_paragraphs
 from consensus_bench.report.common.formatting import filled
+from consensus_bench.report.common.noisy_tails import legend_for
 from consensus_bench.report.common.page import Table, print_lines, table_grid, text_width
 
 if TYPE_CHECKING:
@@ -63,7 +64,7 @@ def print_block(block: Block, brief: Brief, safety: str, console: Console) -> No
     print_paragraphs(brief.setup.split("\n"), console)
     console.print(AlignedBlocks([indented]), soft_wrap=True)
     print_paragraphs(brief.warnings, console)
-    print_lines([safety], console)
+    print_lines([" ".join([safety, *legend_for(block.table.rows)]).strip()], console)
 
 
 def _sentences(block: Block, width: int) -> Iterator[Text]:

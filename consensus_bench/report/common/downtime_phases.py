@@ -12,6 +12,7 @@ from typing import Any, Final
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import TRIALS_FOR_P95, outage_text
+from consensus_bench.report.common.noisy_tails import tail_mark
 from consensus_bench.report.common.style import name_columns
 from consensus_bench.report.common.trials import measured_ms, without_idle_time
 from consensus_bench.report.frames import Frame, Series, split_by
@@ -105,4 +106,5 @@ def _draw_bar(axes: Any, y: float, trials: Frame, share: float) -> None:
             right_s = left_s + ms / 1000
             axes.hlines(y, left_s, right_s, color=_COLOURS[str(phase)], lw=11, capstyle="butt", label=phase)
             left_s = right_s
-    axes.annotate(outage_text(total_ms), (left_s, y), (4, 0), textcoords="offset points", va="center")
+    label = tail_mark(trials["downtime_ms"], share) + outage_text(total_ms)
+    axes.annotate(label, (left_s, y), (4, 0), textcoords="offset points", va="center")

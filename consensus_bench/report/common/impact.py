@@ -14,6 +14,7 @@ from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.noisy_tails import tail_mark
 from consensus_bench.report.common.page import MISSING, Table, latency_cell
 from consensus_bench.report.frames import Frame, Series, split_by
 
@@ -25,6 +26,7 @@ OTHER_SITES: Final = "  clients at the other sites"
 CRASHED_SITE: Final = "  clients at the crashed site"
 FAULT_SITE: Final = "the fault's site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
+_P95: Final = "  p95"
 _WAIT: Final = "longest_wait_ms"
 _Row: TypeAlias = tuple[str, str, Mapping[Any, float], Callable[[float], str]]
 """A key, a label, the values by protocol, and their format."""
@@ -59,11 +61,19 @@ def overview(
     Latencies weight the sites by ``shares``.
     """
     protocols = [*dict.fromkeys(trials["protocol"])]
-    cells = [
-        [label, *(text(values[name]) if name in values else MISSING for name in protocols)]
-        for _, label, values, text in overview_rows(trials, sites, shares)
-    ]
+    cells = []
+    for _, label, values, text in overview_rows(trials, sites, shares):
+        marks = _p95_marks(trials, sites) if label == _P95 else {}
+        shown = {name: marks.get(name, "") + text(value) for name, value in values.items()}
+        cells.append([label, *(shown.get(name, MISSING) for name in protocols)])
     return Table(caption, ["", *map(display_name, protocols)], cells, footnote=footnote)
+
+
+def _p95_marks(trials: Frame, sites: Sequence[str]) -> dict[str, str]:
+    main, *_ = site_groups(trials, sites).values()
+    measure, _name = outage_measure(trials)
+    by_protocol = split_by(worst_per_trial(main, measure), "protocol")
+    return {name: tail_mark(own[measure], 0.95) for name, own in by_protocol.items()}
 
 
 def overview_rows(trials: Frame, sites: Sequence[str], shares: Mapping[str, float] | None) -> list[_Row]:
@@ -81,7 +91,7 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
     yield f"{key}_p50_ms", f"{name} at {main}, median", _quantiles(worst, measure, 0.5), outage_text
     often_tried = worst[worst.groupby("protocol")["seed"].transform("size") >= TRIALS_FOR_P95]
     if len(often_tried):
-        yield f"{key}_p95_ms", "  p95", _quantiles(often_tried, measure, 0.95), outage_text
+        yield f"{key}_p95_ms", _P95, _quantiles(often_tried, measure, 0.95), outage_text
     yield f"{key}_max_ms", "  worst trial", _quantiles(worst, measure, 1.0), outage_text
     for where, rows in others:
         medians = _quantiles(worst_per_trial(rows, measure), measure, 0.5)

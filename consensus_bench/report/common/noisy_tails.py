@@ -13,7 +13,7 @@ from consensus_bench.experiments.metrics.latency import ROUNDING
 if TYPE_CHECKING:
     from numpy.typing import ArrayLike
 
-NOISY_LEGEND: Final = "A percentile with ~ is uncertain."
+NOISY_LEGEND: Final = "A value with ~ is uncertain."
 _WIDE: Final = 0.25
 """A range is wide if its upper end exceeds its lower end by this share."""
 
@@ -73,3 +73,8 @@ def seeds_disagree(by_seed: Iterable[float]) -> bool:
     """Whether a percentile gets the mark if only each seed's value is stored, and not the samples."""
     values = [each for each in by_seed if not math.isnan(each)]
     return bool(values) and (1 + _WIDE) * min(values) < max(values) < math.inf
+
+
+def legend_for(rows: Iterable[Iterable[str]]) -> list[str]:
+    """Explain the mark, if one of the cells in ``rows`` has it."""
+    return [NOISY_LEGEND] if any("~" in cell for row in rows for cell in row) else []

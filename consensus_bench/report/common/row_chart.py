@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.report.common.impact import TRIALS_FOR_P95, outage_text
+from consensus_bench.report.common.noisy_tails import tail_mark
 from consensus_bench.report.common.style import BOUND, PANEL, mark_omitted, small_points
 
 ROW_PANEL: Final = PANEL | {"font.size": 10, "xtick.labelsize": 9, "axes.labelsize": 9, "xtick.color": BOUND}
@@ -55,6 +56,7 @@ def trials_row(name: str, colour: str, median_ms: float, trials_ms: Sequence[flo
     """Return a dot for each trial's downtime in seconds, with the median and, from enough trials, the p95."""
     shown = [median_ms, quantile(sorted(trials_ms), 0.95)] if len(trials_ms) >= TRIALS_FOR_P95 else [median_ms]
     cells = ["∞" if math.isinf(ms) else outage_text(ms) for ms in shown]
+    cells[1:] = [tail_mark(trials_ms, 0.95) + cell for cell in cells[1:]]
     dots = [ms / 1000 for ms in trials_ms if math.isfinite(ms)]
     endless = sum(map(math.isinf, trials_ms))
     remark = f"no recovery in {endless} of {len(trials_ms)}" if endless else ""

@@ -20,6 +20,7 @@ from consensus_bench.report.common.faults import kind_descriptions, outcomes
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import DOWNTIME
+from consensus_bench.report.common.noisy_tails import legend_for
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.page import Card, Section, Table, collapsed, print_section, print_table
 from consensus_bench.report.common.roles import leader_notes, new_leader_tables, role_lines
@@ -123,7 +124,7 @@ def write_failover_report(folder: Path, out: Path | None = None) -> Path:
 def _opening(run: FailoverResults) -> Section:
     """Give a card to each fault on which the terminal concludes."""
     brief = brief_of(run)
-    section = replace(brief.opening(), result="", text=[], headline=[brief.table])
+    section = replace(brief.opening(), result="", text=legend_for(brief.table.rows), headline=[brief.table])
     section.cards = [_card(run, fault) for fault in concluded_faults(run)]
     if not run.recorded.violations:  # otherwise it is a warning
         section.setup.append(safety_verdict(run))

@@ -12,6 +12,7 @@ from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import after_fault, downtime, impact_table, median_trial, mixed_kinds
+from consensus_bench.report.common.noisy_tails import tail_mark
 from consensus_bench.report.common.page import MISSING, Table, number
 from consensus_bench.report.failover.conclusions import fault_title
 from consensus_bench.report.failover.results import FailoverResults
@@ -69,7 +70,8 @@ def _phase_cell(
         return MISSING
     if metric == "longest gap":
         gaps_ms = _worst_gaps_ms(run, fault, protocol)
-        values = [_gap(quantile(gaps_ms, _SHARES[name])) for name in columns] if gaps_ms else []
+        shares = [_SHARES[name] for name in columns] if gaps_ms else []
+        values = [tail_mark(gaps_ms, share) + _gap(quantile(gaps_ms, share)) for share in shares]
     else:
         found = summary[(summary["site"] == ALL) & (summary["metric"] == metric) & (summary["trials"] > 0)]
         never = "none" if metric in ("detect", "elect") else "never"

@@ -10,8 +10,9 @@ from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import local_reads_note, with_local_reads
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.page import Table, number
+from consensus_bench.report.compare.samples.noise import noisy_ranges
 from consensus_bench.report.compare.samples.summary import by_site_and_protocol, overall
-from consensus_bench.report.frames import Row, records
+from consensus_bench.report.frames import Row, indexed_rows
 from consensus_bench.report.load import ComparisonFolder
 
 _TIMES: Final = {"staleness_p50_ms": "p50 ms", "staleness_p99_ms": "p99 ms", "staleness_max_ms": "max ms"}
@@ -46,9 +47,10 @@ def staleness_rows(run: ComparisonFolder) -> dict[str, list[str]]:
     """Return the scorecard's rows on local reads, if there are any."""
     if not (stale := stale_protocols(run)):
         return {}
+    times = [_times(run, name, row) for name, row in indexed_rows(overall(run)).items()]
     return {
         "Reads are": ["possibly stale" if name in stale else "linearizable" for name in run.protocols],
-        "  staleness, p50 / p99 / max (ms)": [" / ".join(filter(None, _times(r))) for r in records(overall(run))],
+        "  staleness, p50 / p99 / max (ms)": [" / ".join(filter(None, each)) for each in times],
     }
 
 
@@ -61,12 +63,13 @@ def staleness_tables(run: ComparisonFolder) -> list[Table]:
         if r := found.get((site, protocol)):
             reads = number(r["staleness_count"], 0)
             outdated = f"{r['outdated_share']:.2%}"
-            rows.append([places.both(site), protocol, reads, *_times(r), outdated])
+            rows.append([places.both(site), protocol, reads, *_times(run, protocol, r, site), outdated])
     columns = ["site", "protocol", "reads", *_TIMES.values(), "outdated"]
     return (
         [Table("Staleness of local reads by site.", columns, rows, 2, grouped=True, footnote=_MEANING)] if rows else []
     )
 
 
-def _times(row: Row) -> list[str]:
-    return ["" if math.isnan(row[name]) else rounded(row[name]) for name in _TIMES]
+def _times(run: ComparisonFolder, protocol: str, row: Row, site: str = "ALL") -> list[str]:
+    median, tail, most = ("" if math.isnan(row[name]) else rounded(row[name]) for name in _TIMES)
+    return [median, f"~{tail}" if protocol in noisy_ranges(run, "staleness", "p99", site) else tail, most]
