@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.notes import condition
+from consensus_bench.report.common.site_names import (
+    named_target,
+)
 from consensus_bench.report.frames import Frame, records, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
@@ -33,9 +37,10 @@ def occurrences(faults: Frame) -> Frame:
     return same.agg(runs="size", effective="sum").reset_index().sort_values(["start_ms", "kind"])
 
 
-def with_cities(faults: Frame, places: Places) -> Frame:
+def with_cities(faults: Frame, places: Places, with_codes: bool = False) -> Frame:
     """Return the rows of ``faults.csv`` with cities as their targets."""
-    return faults.assign(target=faults["target"].map(places.named, na_action="ignore")) if len(faults) else faults
+    rename = partial(named_target, named=places.with_code if with_codes else places.city)
+    return faults.assign(target=faults["target"].map(rename, na_action="ignore")) if len(faults) else faults
 
 
 def shade(axes: Any, faults: Frame) -> None:

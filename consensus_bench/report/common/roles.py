@@ -14,6 +14,9 @@ from consensus_bench.report.common.groups import has_several_groups, tolerance_l
 from consensus_bench.report.common.impact import after_fault, mean_over_sites
 from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.page import MISSING, Table
+from consensus_bench.report.common.site_names import (
+    named_choice,
+)
 from consensus_bench.report.frames import Frame, split_by
 
 
@@ -147,8 +150,8 @@ def leader_notes(manifest: AnyManifest) -> list[str]:
     else:
         choices["Leader"] = shared_choice
 
-    with_cities = Places(manifest).with_cities
-    return [f"{whose}: {with_cities(text, capitalize=False)}" for whose, text in choices.items() if text]
+    named = Places(manifest).with_code
+    return [f"{whose}: {named_choice(text, manifest.sites, named)}" for whose, text in choices.items() if text]
 
 
 def _shared_leader_choice(manifest: Manifest, sharing: list[str]) -> str:

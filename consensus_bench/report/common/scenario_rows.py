@@ -7,6 +7,11 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.site_names import (
+    Named,
+    named_fault,
+    named_target,
+)
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 _SITE_KEYS: Final = ("sites", "client_sites", "leader", "witnesses", "learners", "preferred_leaders")
@@ -26,14 +31,21 @@ def scenario_rows(scenario: Mapping[str, Any], prefix: str = "", places: Places 
         elif prefix + key == "protocols" and isinstance(value, list):
             rows.append([key, setting_text([display_name(setting_text(each)) for each in value])])
         elif places and key in _SITE_KEYS:
-            rows.append([prefix + key, places.with_cities(setting_text(value), capitalize=False)])
+            sites = value if isinstance(value, list | tuple) else [value]
+            rows.append([prefix + key, setting_text([_site_text(each, places) for each in sites])])
         else:
             rows.append([prefix + key, setting_text(value)])
     return rows
 
 
+def _site_text(entry: Any, places: Places) -> str:
+    """A client site may be followed by its weight."""
+    site, equals, weight = setting_text(entry).partition("=")
+    return named_target(site, places.with_code) + equals + weight
+
+
 def setting_text(value: Any) -> str:
-    """Format a value or a list of values. Items that contain commas are separated by semicolons."""
+    """Format a value or a list of values. Items that contain commas are separated by semiequalss."""
     if isinstance(value, Mapping):
         return ", ".join(f"{key} = {setting_text(each)}" for key, each in value.items())
     if isinstance(value, list | tuple):
@@ -46,9 +58,11 @@ def setting_text(value: Any) -> str:
     return f"{value:.9g}" if isinstance(value, float) else str(value)
 
 
-def fault_text(fault: Any) -> str:
+def fault_text(fault: Any, named: Named = str) -> str:
     """Format a recorded fault as ``--fault`` takes it."""
     try:
-        return fault if isinstance(fault, str) else fault_line(parse_fault(fault))
+        parsed = parse_fault(fault)
+        shown = named_fault(parsed, named)
+        return fault if isinstance(fault, str) and shown == parsed else fault_line(shown)
     except ConfigError:  # a kind or parameter of another release
         return setting_text(fault)

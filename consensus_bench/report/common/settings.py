@@ -113,7 +113,7 @@ def workload_reading(manifest: AnyManifest) -> list[str]:
 
 
 def _sites(manifest: Manifest, sites: list[str]) -> str:
-    return Places(manifest).with_cities(", ".join(sites), capitalize=False)
+    return ", ".join(map(Places(manifest).with_code, sites))
 
 
 def _between_zones(topology: RecordedTopology) -> str:

@@ -14,6 +14,7 @@ from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import median_trial, mixed_kinds, outage_measure, site_groups, worst_per_trial
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
+from consensus_bench.report.common.scenario_rows import fault_text
 from consensus_bench.report.common.style import figure_inches, legend_above, name_columns, subplots
 from consensus_bench.report.failover.conclusions import compared_trials, fault_title, headline_trials
 from consensus_bench.report.failover.results import FailoverResults
@@ -130,7 +131,7 @@ def around_fault(axes: Any, run: FailoverResults, fault: str, found: Timeline, p
     """Draw ``throughput`` as a chart of its own."""
     throughput(axes, run, found, protocols)
     axes.axvline(0, color=FAULT, lw=0.8, zorder=1)
-    axes.set_xlabel(f"time since {run.places.named(fault)}, s")
+    axes.set_xlabel(f"time since {fault_text(fault, run.places.city)}, s")
 
 
 def throughput_lanes(figure: Figure, run: FailoverResults, fault: str) -> None:
