@@ -5,7 +5,8 @@
 SOURCES is an unpacked release (``git archive``). The exported interface is written to NAME.json, each module's
 ``__all__`` to NAME.exports.xz, all public definitions to NAME.definitions.xz, the fields of the named tuples to
 NAME.tuples.json, the output to NAME.tar.xz, and the release's own mutants, examples, notebooks and scripts to
-NAME.programs.tar.xz. NAME.plan.msgpack belongs to the study in NAME.tar.xz. Files that exist are kept. Never edit them.
+NAME.programs.tar.xz. NAME.plan.msgpack belongs to the study in NAME.tar.xz. NAME.outputs.json has the columns and
+rows of the runs in outputs.py. Files that exist are kept. Never edit them.
 """
 
 import io
@@ -25,6 +26,7 @@ from pathlib import Path
 
 from definitions import definitions, missing, save
 from interface import columns, commands, defaults, describe, flags
+from outputs import COMMANDS, outputs
 
 HERE = Path(__file__).resolve().parent
 SMALL = "--sites us-east-1,us-west-2,eu-west-1 --clients 1 --seeds 1 --jobs 1"
@@ -142,6 +144,12 @@ def record_study_plan(sources, name):
     shutil.copy(store._PLAN, HERE / f"{name}.plan.msgpack")
 
 
+def record_outputs(_sources, name):
+    """List the files, columns and fixed rows of a small run of each kind."""
+    listing = {each: outputs(each, Path("outputs", each)) for each in COMMANDS}
+    (HERE / f"{name}.outputs.json").write_text(json.dumps(listing, indent=1) + "\n", encoding="utf-8")
+
+
 def public_names(sources):
     """Yield (module, name) for everything that a package exports, the docs import, or a saved file can refer to."""
     from consensus_bench.contract import Replica
@@ -222,6 +230,7 @@ def main(sources, name):
             ("tuples.json", record_tuples),
             ("programs.tar.xz", record_programs),
             ("plan.msgpack", record_study_plan),
+            ("outputs.json", record_outputs),
         ):
             if not (HERE / f"{name}.{suffix}").exists():
                 write(sources, name)
