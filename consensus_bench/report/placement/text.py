@@ -272,8 +272,9 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
     def plans(each: Deployment) -> list[dict[str, Any]]:
         fields = {name: getattr(each, name) for name in each.__struct_fields__ if name != "protocols"}
         fields["after_ms"] = each.after_ms if math.isfinite(each.after_ms) else None
-        if plan.round_robin_ms:
-            fields["default_client_mean_ms"] = plan.round_robin_of(each)
+        round_robin_ms = plan.round_robin_of(each)
+        if round_robin_ms is not None:
+            fields["default_client_mean_ms"] = round_robin_ms
         return [{"protocol": name, **fields, "simulated": _plain(plan.validation_of(each))} for name in each.protocols]
 
     return {
