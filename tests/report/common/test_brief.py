@@ -5,7 +5,9 @@ from io import StringIO
 import pytest
 from rich.console import Console
 
+from consensus_bench.report.common.blocks import Block, print_block
 from consensus_bench.report.common.brief import Brief, print_brief
+from consensus_bench.report.common.noisy_tails import NOISY_LEGEND
 from consensus_bench.report.common.page import Table
 
 LABEL = "  with the best of the options that apply to the protocol"
@@ -26,3 +28,16 @@ def test_everything_follows_the_width_and_a_wrapped_label_keeps_its_indentation(
     assert setup.split() == BRIEF.setup.split()
     assert text.split() == " ".join([*BRIEF.warnings, *BRIEF.conclusions]).split()
     assert [line[:2] for line in table.splitlines()[2:]] == ["  "] * (1 if width == 80 else 2 if width == 60 else 3)
+
+
+def test_a_block_leads_with_its_verdict_and_gives_each_cause_a_line():
+    table = Table("", ["", "Raft"], [["Downtime", "1.9 s"], ["  p95", "~3.5 s"]])
+    block = Block("failover", ["Verdict."], ["One cause.", "Another."], table)
+    out = StringIO()
+    print_block(block, Brief("Setup.", table, [], ["Warning."]), "Safe.", Console(file=out, width=80))
+    assert out.getvalue().split("\n\n") == [
+        "Setup.",
+        "FAILOVER  Verdict.\n  One cause.\n  Another.\n              Raft\n  Downtime   1.9 s\n    p95     ~3.5 s",
+        "Warning.",
+        f"Safe. {NOISY_LEGEND}\n",
+    ]

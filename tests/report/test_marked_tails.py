@@ -1,0 +1,52 @@
+"""Uncertain tails get their mark from the stored samples."""
+
+import numpy as np
+import pandas as pd
+import pytest
+import run_folder
+
+from consensus_bench.report.common.impact import overview
+from consensus_bench.report.common.row_chart import trials_row
+from consensus_bench.report.compare.samples.noise import noisy_ranges
+from consensus_bench.report.load import load
+
+MS = 1_000_000
+
+
+@pytest.fixture(scope="module")
+def run(tmp_path_factory):
+    """At the first site, 1 % of the operations wait 200 ms for their execution. An outage makes 2 % stale at once."""
+    run = load(run_folder.write(tmp_path_factory.mktemp("run"), ("raft",)))
+    run.summary["staleness_p99_ms"] = 1.0
+    number = np.arange(6000)
+    due_ns = number * 5 * MS
+    end_ns = due_ns + np.where(number % 200 == 0, 300, 100) * MS
+    times = {"due_ns": due_ns, "committed_ns": due_ns + 100 * MS, "executed_ns": end_ns, "answered_ns": end_ns}
+    run.operations = pd.DataFrame(times).assign(
+        protocol="raft",
+        seed=1,
+        site=[*run.client_sites[:2]] * 3000,
+        measured=True,
+        staleness_ns=np.where(number < 120, 2000 + number, 50) * MS,
+    )
+    return run
+
+
+def test_only_the_tail_that_lies_between_two_modes_is_marked(run):
+    first, second, *_ = run.client_sites
+    assert noisy_ranges(run, "execute", "p99", first) == {"raft": (100, 300)}
+    for precise in (("execute", "p99", second), ("execute", "p90", first), ("commit", "p99", first)):
+        assert noisy_ranges(run, *precise) == {}
+
+
+def test_one_outage_does_not_determine_the_staleness(run):
+    assert noisy_ranges(run, "staleness", "p99") == {"raft": (50, 2119)}
+
+
+@pytest.mark.parametrize(("worst_ms", "cell"), [(2400, "2.0 s"), (5000, "~2.0 s")])
+def test_a_table_and_a_chart_mark_the_same_p95(worst_ms, cell):
+    times = [2000] * 74 + [worst_ms]
+    trials = pd.DataFrame({"seed": range(75), "downtime_ms": times, "unavailable_ms": times})
+    trials = trials.assign(protocol="raft", site="a", end_state="recovered", before_ms=1.0, after_ms=1.0)
+    assert [row[1] for row in overview("", trials, ["a"]).rows[:2]] == ["2.0 s", cell]
+    assert trials_row("Raft", "red", 2000, times).cells == ["2.0 s", cell]
