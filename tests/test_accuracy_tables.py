@@ -22,6 +22,19 @@ def test_a_summary_gives_the_sizes_of_the_errors(errors, cell):
     assert accuracy.summary_cell(errors) == cell
 
 
+@pytest.mark.parametrize(
+    ("errors", "cell"),
+    [
+        ([0.02, -0.4, 0.1], "10 / 40 % (3 values)"),
+        ([0.001] * 9 + [-0.3], "1 / 30 %"),
+        ([0.1, 0.3, None], "20 / 30 % (1 without a result)"),
+        ([], "not validated"),
+    ],
+)
+def test_the_readme_counts_only_few_or_missing_values(errors, cell):
+    assert accuracy.brief_cell(errors) == cell
+
+
 def test_a_single_error_has_no_range():
     assert accuracy.error_cell([-0.02]) == "-2 % (one value)"
 

@@ -62,9 +62,8 @@ def test_the_landing_page_has_a_button_for_each_interactive_page(site, tab):
     assert links == list(ENTRANCES.values())
 
 
-@pytest.mark.parametrize("page", ["index.html", "docs/tutorial.html"])
-def test_the_whole_scorecard_is_visible_on_a_phone(site, tab, page):
-    tab.load(f"{site}/{page}", width=390)
+def test_the_whole_scorecard_is_visible_on_a_phone(site, tab):
+    tab.load(f"{site}/docs/tutorial.html", width=390)
     found = tab.value(SCORECARD)
     assert found["columns"] == ["", "Multi-Paxos", "Raft", "EPaxos"]
     assert found["conclusions"] > 0

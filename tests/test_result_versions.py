@@ -60,9 +60,15 @@ def test_a_new_version_replaces_the_one_below_the_title():
 
 
 def test_a_table_from_several_results_names_the_version_of_each():
-    text = versions.stamped("README.md", "# Title\n\n<!-- end accuracy -->\n\nText\n", RECORD)
+    text = versions.stamped("docs/validation.md", "<!-- end live -->\n\n<!-- end accuracy -->\n\nText\n", RECORD)
     sentence = "Measured with version 0.8.0 (`reproduce`, `hashicorp`) and 0.7.0 (`live`)."
-    assert text == f"# Title\n\n<!-- end accuracy -->\n\n{sentence}\n\nText\n"
+    assert text.endswith(f"<!-- end accuracy -->\n\n{sentence}\n\nText\n")
+
+
+def test_the_readme_names_the_oldest_and_the_newest_version():
+    earlier = versions.stamped("README.md", "<!-- end accuracy -->\n", RECORD)
+    text = versions.stamped("README.md", earlier, RECORD | {"reproduce": {"all": "0.10.0"}})
+    assert re.findall(r"\d+\.\d+\.\d+", text) == ["0.7.0", "0.10.0"]
 
 
 def test_compression_would_rewrite_no_committed_figure():

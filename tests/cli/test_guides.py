@@ -71,12 +71,6 @@ def test_the_tutorial():
     assert "Mumbai (leader)" in invoke("report", "repeated").output
 
 
-def test_the_tutorial_shows_the_scorecard_of_the_readme():
-    block = re.compile(r"<!-- begin scorecard -->.*<!-- end scorecard -->", re.DOTALL)
-    readme = (ROOT / "README.md").read_text(encoding="utf-8")
-    assert block.search(page("tutorial"))[0] == block.search(readme)[0], "run `make docs`"
-
-
 @pytest.mark.slow
 def test_the_limits_pass_with_enough_writes():
     assert status(*commands("ci")[0], "--out", "run") == 0

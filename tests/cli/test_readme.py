@@ -16,7 +16,7 @@ from released import invoke
 import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.experiments.runs import runner
-from tools.results import readme
+from tools.results import readme, versions
 from tools.website import pictures
 
 ROOT = Path(__file__).parents[2]
@@ -90,22 +90,25 @@ def test_the_readme_has_commands() -> None:
 
 
 def test_the_readme_has_three_entry_points() -> None:
-    section = TEXT.split("## Where to start")[1].split("\n## ")[0]
-    assert [line.split()[0] for line in COMMAND.findall(section)] == ["compare", "plan", "break"]
+    assert [line.split()[0] for line in COMMAND.findall(TEXT)] == ["compare", "plan", "break"]
 
 
 def block(text: str, name: str) -> str:
     return text.split(f"<!-- begin {name} -->")[1].split(f"<!-- end {name} -->")[0].strip()
 
 
-def test_the_readme_has_at_most_900_words_beside_the_scorecard() -> None:
-    assert len(TEXT.replace(block(TEXT, "scorecard"), "").split()) <= 900
+def test_the_readme_has_at_most_750_words() -> None:
+    assert len(TEXT.split()) <= 750
 
 
-def test_the_readme_has_four_findings_of_at_most_two_sentences() -> None:
-    ends = [re.findall(r"\.(?:\*\*)? ", finding) for finding in block(TEXT, "findings").splitlines()]
-    assert len(ends) == 4
-    assert {len(each) for each in ends} <= {1, 2}
+def test_the_readme_has_one_finding_per_metric() -> None:
+    metrics = [re.findall(r"\w+", finding)[0] for finding in block(TEXT, "findings").splitlines()]
+    assert metrics == ["Latency", "Throughput", "Failover"]
+
+
+def test_the_citation_names_the_current_version() -> None:
+    citation = (ROOT / "CITATION.cff").read_text(encoding="utf-8")
+    assert re.findall(r"(?m)^version: (.+)", citation) == [versions.current_version()]
 
 
 def test_the_picture_of_the_plan_follows_the_command_that_made_it() -> None:
@@ -115,7 +118,7 @@ def test_the_picture_of_the_plan_follows_the_command_that_made_it() -> None:
 
 def test_the_pictures_are_small() -> None:
     sizes = [(ROOT / path).stat().st_size for path in re.findall(r"!\[.*\]\((.+)\)", TEXT)]
-    assert len(sizes) == 4
+    assert len(sizes) == 3
     assert sum(sizes) < 150_000
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from statistics import median
 from typing import Final, TypeAlias
 
@@ -73,6 +73,7 @@ _PROTOCOLS: Final = {
 """The row in which a simulated protocol or preset counts."""
 _EXAMPLES: Final = ("docs/examples/swift_raft.py:SwiftRaft",)
 """These are not shipped as protocols, so only the table by system has them."""
+_FEW_VALUES: Final = 10
 
 _Errors: TypeAlias = list[float | None]
 """Relative errors. None stands for a measurement for which the simulation has no result."""
@@ -253,19 +254,36 @@ def summary_cell(errors: Sequence[float | None]) -> str:
     return f"median {typical} %, worst {max(sizes):.0f} % ({count})"
 
 
-def table_by_protocol() -> str:
-    """Return the README's table, which pools all comparisons of a protocol, and a note on its latencies."""
+def brief_cell(errors: Sequence[float | None]) -> str:
+    """Give the median and the largest size of the errors. The count is given only if it is small."""
+    sizes = [100 * abs(each) for each in errors if each is not None]
+    if len(sizes) < 2:
+        return summary_cell(errors)
+    cell = f"{max(median(sizes), 1):.0f} / {max(*sizes, 1):.0f} %"
+    if len(sizes) < len(errors):
+        return f"{cell} ({len(errors) - len(sizes)} without a result)"
+    return f"{cell} ({len(sizes)} values)" if len(sizes) < _FEW_VALUES else cell
+
+
+def _pooled(cell: Callable[[Sequence[float | None]], str]) -> str:
     errors = errors_by_protocol()
     rows = [
-        [protocol, *(summary_cell(errors.get((protocol, column), [])) for column in _CATEGORIES)]
+        [protocol, *(cell(errors.get((protocol, column), [])) for column in _CATEGORIES)]
         for protocol in dict.fromkeys(_PROTOCOLS.values())
     ]
-    pooled = table(("Protocol", *(f"{column} error" for column in _CATEGORIES)), rows, texts=1 + len(_CATEGORIES))
+    return table(("Protocol", *_CATEGORIES), rows, texts=1 + len(_CATEGORIES))
 
-    medians = published_latency_medians()
+
+def brief_table() -> str:
+    """Return the README's table, which pools all comparisons of a protocol."""
+    worst_median = max(published_latency_medians().values())
     note = (
-        "Most latencies come from real code on a simulated network. Against published latencies alone, the "
-        f"median errors are {100 * min(medians.values()):.0f} to {100 * max(medians.values()):.0f} %, "
-        f"and Raft's is {100 * medians['Raft']:.0f} %."
+        "Most latencies come from real code on a simulated network. Against published latencies alone, the median "
+        f"errors are up to {100 * worst_median:.0f} %."
     )
-    return f"{pooled}\n\n{textwrap.fill(note, 120)}"
+    return f"{_pooled(brief_cell)}\n\n{textwrap.fill(note, 120)}"
+
+
+def table_by_protocol() -> str:
+    """Return the same table for docs/validation.md, with the number of values in every cell."""
+    return f"Pooled by protocol, the sizes of these errors are:\n\n{_pooled(summary_cell)}"

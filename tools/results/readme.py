@@ -7,7 +7,7 @@ from io import StringIO
 from rich.console import Console
 
 from consensus_bench.report import load, print_summary
-from tools.results.accuracy import table_by_protocol, table_by_system
+from tools.results.accuracy import brief_table, table_by_protocol, table_by_system
 from tools.results.findings import further_findings, main_findings
 from tools.results.pages import RESULTS, ROOT, replace_block
 
@@ -20,13 +20,12 @@ def _scorecard() -> str:
 
 def blocks() -> dict[str, dict[str, str]]:
     """Return the generated texts, by the path of their page and the name of their block."""
-    scorecard = _scorecard()
     run = load(RESULTS / "reference")
     return {
-        "README.md": {"scorecard": scorecard, "findings": main_findings(run), "accuracy": table_by_protocol()},
-        "docs/tutorial.md": {"scorecard": scorecard},
+        "README.md": {"findings": main_findings(run), "accuracy": brief_table()},
+        "docs/tutorial.md": {"scorecard": _scorecard()},
         "docs/findings.md": {"findings": further_findings(run)},
-        "docs/validation.md": {"accuracy": table_by_system()},
+        "docs/validation.md": {"accuracy": f"{table_by_system()}\n\n{table_by_protocol()}"},
     }
 
 

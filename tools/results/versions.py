@@ -53,7 +53,7 @@ BLOCKS: Final = {
     ("docs/measures.md", "sensitivity"): ("sensitivity",),
 }
 """The tables elsewhere that use a result which is not regenerated for each release, with all the results they use."""
-_STAMP: Final = r"(?:\n\nMeasured with version .*)?"
+_STAMP: Final = r"(?:\n\nMeasured with versions? .*)?"
 
 
 def current_version() -> str:
@@ -92,6 +92,12 @@ def _sentence(record: Record, names: tuple[str, ...]) -> str:
     return f"Measured with version {joined(listed)}."
 
 
+def _span(record: Record, names: tuple[str, ...]) -> str:
+    found = {version for name in names for version in record[name].values()}
+    first, *later = sorted(found, key=lambda version: [*map(int, version.split("."))])
+    return f"Measured with versions {first} to {later[-1]}." if later else f"Measured with version {first}."
+
+
 def _with_sentence_below(text: str, line: str, sentence: str) -> str:
     """Put the sentence below the first line that matches the pattern ``line``, in place of any earlier one."""
     stamped, count = re.subn(f"(?m)^({line}){_STAMP}", lambda found: f"{found[1]}\n\n{sentence}", text, count=1)
@@ -107,7 +113,8 @@ def stamped(path: str, text: str, record: Record) -> str:
             text = _with_sentence_below(text, "# .*", _sentence(record, (name,)))
     for (page, block), names in BLOCKS.items():
         if page == path:
-            text = _with_sentence_below(text, f"<!-- end {block} -->", _sentence(record, names))
+            sentence = _span(record, names) if page == "README.md" else _sentence(record, names)
+            text = _with_sentence_below(text, f"<!-- end {block} -->", sentence)
     return text
 
 

@@ -24,7 +24,7 @@ from pygments.util import ClassNotFound
 
 REPORT: Final = "results/reference/report.md"
 """The site has the interactive report in place of this page."""
-_SOURCES: Final = ("", ".cfg", ".go", ".js", ".py", ".rs", ".tla", ".toml", ".txt")
+_SOURCES: Final = ("", ".cff", ".cfg", ".go", ".js", ".py", ".rs", ".tla", ".toml", ".txt")
 """The suffixes of the files that are shown on a page, because a browser would only download them."""
 
 
