@@ -110,6 +110,14 @@ def test_the_end_state_at_each_threshold(latency_ms, after_ms, cycle_ms, state):
     assert end_state(table, window(0, 3000), after, 30, open_loop=True, cycle_ns=cycle_ms * MS) == state
 
 
+@pytest.mark.parametrize(("growth_ms", "state"), [(0, "slower"), (150, "backlogged"), (-120, "unsettled")])
+def test_seconds_that_differ_by_chance_are_no_trend(growth_ms, state):
+    swings_ms = [0, 150, -100, 50, -150, 100, 0, -100, 100, -50, 50, 0, -50, 50, 0, 150]
+    latencies_ms = [1500 + ms + growth_ms * (n - 8) for n, ms in enumerate(swings_ms)]
+    seconds = [every(10, 3000 + 1000 * n, 4000 + 1000 * n, ms) for n, ms in enumerate(latencies_ms)]
+    assert end_state(joined(BEFORE, *seconds), window(0, 3000), window(3000, 19_000), 30, open_loop=True) == state
+
+
 @pytest.mark.parametrize(("rise_ms", "state"), [(6500, "backlogged"), (5500, "slower")])
 def test_only_a_rise_since_the_middle_is_a_backlog(rise_ms, state):
     table = joined(BEFORE, every(10, 3000, rise_ms, 1000), every(10, rise_ms, 11_000, 2000))

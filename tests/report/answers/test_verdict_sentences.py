@@ -153,8 +153,8 @@ def downtime(*times, trials=9, left_out=()):
 @pytest.mark.parametrize(
     ("decision", "text"),
     [
-        (downtime(0, 1800), "Only a keeps serving after a crash, but it stalls on the key."),
-        (downtime(0, 0, 1800), "Only a and b keep serving after a crash, but they stall on the key."),
+        (downtime(0, 1800), "Only a serves through a crash, but it stalls on the key."),
+        (downtime(0, 0, 1800), "Only a and b serve through a crash, but they stall on the key."),
         (downtime(0), "After a crash, a has no downtime, but it stalls on the key."),
         (downtime(1000, 1800), "After a crash, a recovers first, in 1.0 s."),
         (downtime(1800, 1880), "After a crash, a and b tie at 1.8 to 1.9 s."),
@@ -173,7 +173,7 @@ def test_a_verdict_on_downtime(decision, text):
 
 
 def test_a_verdict_on_downtime_says_what_was_timed():
-    assert downtime_verdict(downtime(0, 1800), only_writes=True) == "Only a keeps serving writes after a crash."
+    assert downtime_verdict(downtime(0, 1800), only_writes=True) == "Only a serves writes through a crash."
     waits = downtime_verdict(downtime(1800, 1000), is_wait=True)
     assert waits == "After a crash, b makes operations wait for 1.0 s; a makes operations wait for 1.8 s."
     assert downtime_verdict(downtime(1000, 1000), is_wait=True).endswith("tie at a longest wait of 1.0 s.")

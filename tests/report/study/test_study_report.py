@@ -379,7 +379,11 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
     ("given", "said", "unsaid"),
     [
         ({"vary": {"conflict": [0, 50]}}, ["Dublin (leader), London and Milan", "10 clients"], ["hot key"]),
-        ({"vary": {"size": [1, 2]}, "leader": "none", "jitter": "none"}, ["leader=none", "jitter=none"], ["byte"]),
+        (
+            {"vary": {"size": [1, 2]}, "leader": "none", "jitter": "none"},
+            ["Chance picks the first leader", "jitter=none"],
+            ["byte"],
+        ),
         ({"vary": {"rate": [30, 90], "read_by": ["local"]}, "workload": {"reads": 1}}, ["Open loop"], ["think", "30"]),
         ({"vary": {"read_percent": [0, 90]}}, ["through the log", "16-byte values"], ["% reads"]),
         ({"vary": {"read_by": ["log", "lease"]}, "workload": {"reads": 0.5}}, ["50 % reads"], ["Reads:"]),

@@ -76,7 +76,7 @@ def test_a_protocol_that_stalls_under_the_workload_does_not_keep_serving(own, me
     with remembering():
         [answer] = crash_answers(compared(tmp_path, own=own))
     assert answer.decision.values["median"] == medians
-    assert ("keeps serving" in answer.text) == (not answer.exceptions) == keeps_serving
+    assert ("serves through a leader crash" in answer.text) == (not answer.exceptions) == keeps_serving
 
 
 def test_only_a_protocol_that_is_down_anyway_has_its_longer_stalls_counted(tmp_path):
@@ -88,7 +88,7 @@ def test_only_a_protocol_that_is_down_anyway_has_its_longer_stalls_counted(tmp_p
 
 def test_a_row_keeps_its_label_when_the_others_are_missing(tmp_path) -> None:
     run = compared(tmp_path, INTERRUPTED)
-    assert "crashed site's interrupted writes" in crash_answers(run)[0].text
+    assert "at the clients' site" in crash_answers(run)[0].text
     alone = rows_on(run, "failover")
     assert [*alone] == [CRASHED]
     assert alone[CRASHED].label == rows_on(compared(tmp_path), "failover")[CRASHED].label

@@ -1,0 +1,66 @@
+"""A trial records the time without a quorum, and its repeat the wait for the client timeout."""
+
+import pytest
+from msgspec.structs import replace
+
+from consensus_bench.contract import PropertyViolated
+from consensus_bench.experiments.failover.retry_waits import with_retry_waits
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.simulation.clients import Population
+
+A, B, C = SITES = ("us-east-1a", "us-east-1b", "us-east-1c")
+GIVEN = {"sites": SITES, "leader": A, "seeds": 1, "at": 1.2, "duration": 7, "workload": {"clients": 1, "think_ms": 100}}
+
+
+def planned(fault, protocol="raft", seeds=(), **changes):
+    [trial] = trials(prepare_failover(GIVEN | {"protocols": [protocol], "faults": [fault]} | changes), seeds)
+    return trial
+
+
+def repeated(trial):
+    result, _ = run_trial(trial, lambda: False)
+    return with_retry_waits(trial, result, lambda: False)
+
+
+@pytest.mark.parametrize(
+    ("fault", "lost_ms"),
+    [
+        (f"crash:{A}", [0, 0, 0]),
+        (f"crash:{B},{C}", [800, 800, 800]),
+        ("stalling-disk:all", [800, 800, 800]),
+        (f"partition:{C}|*", [0, 0, 800]),
+        ("flapping:all,period=1s", [500, 500, 500]),
+    ],
+)
+def test_a_site_has_no_quorum_while_the_fault_takes_it_away(fault, lost_ms):
+    result, _ = run_trial(planned(fault, restart_after=0.8, duration=4), lambda: False)
+    assert [*result.cost.no_quorum_ms.values()] == pytest.approx(lost_ms, abs=110)
+
+
+def test_a_leaderless_site_saves_the_difference_of_the_timeouts():
+    impact = repeated(planned("crash-leader", "epaxos", client_timeout_ms=1500)).cost
+    assert impact.retry_wait_ms == {A: pytest.approx(1500 - 200, abs=5)}
+
+
+def test_no_site_recovers_before_the_same_election():
+    impact = repeated(planned("crash-leader")).cost
+    for site in SITES:
+        end_ms = (impact.gaps_ns[site][1] - impact.fault_ns) / 1e6 - impact.retry_wait_ms[site]
+        assert end_ms == pytest.approx(impact.elect_ms, abs=15)
+
+
+@pytest.mark.parametrize(("route", "sites"), [("nearest", ()), ("leader", SITES)])
+def test_an_extra_trial_is_repeated_only_if_a_surviving_site_retried(route, sites):
+    assert (*repeated(planned("crash-leader", seeds=[2], route=route)).cost.retry_wait_ms,) == sites
+
+
+def test_a_violation_in_the_repeat_is_the_result_of_the_trial(monkeypatch):
+    def violate(*_):
+        raise PropertyViolated("agreement", "two values")
+
+    monkeypatch.setattr(Population, "shorten_timeout", violate)
+    result = repeated(replace(planned("crash-leader"), settle_s=0.1))
+    [check] = result.verdict.checks
+    assert (result.cost, check.property, check.verdict) == (None, "agreement", "violated")
+    assert "200 ms" in check.detail

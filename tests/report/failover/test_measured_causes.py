@@ -1,0 +1,76 @@
+"""A cause is named only on the evidence that the trials recorded."""
+
+from math import nan
+
+import pandas as pd
+import pytest
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.answers.downtime_causes import downtime_causes, quorum_causes, timeout_tails
+from consensus_bench.report.common.conditions import run_lines
+from consensus_bench.report.common.downtime_phases import phases_at
+from consensus_bench.report.common.notes import notes_among
+from consensus_bench.report.common.trials import median_elections_ms, usually_timed_out, without_cut_off
+
+ELECTION = {"protocol": "raft", "detect_ms": 1200, "last_leader_ms": 1500, "elect_ms": 1600, "election_rounds": 1}
+
+
+def trials(downtimes_ms, saved_ms=0, **columns):
+    usual = {"retried": 1, "crashed": False, "until_healed": 0, "no_quorum_ms": 0}
+    return pd.DataFrame(ELECTION | usual | {"downtime_ms": downtimes_ms, "retry_wait_ms": saved_ms} | columns)
+
+
+@pytest.mark.parametrize(
+    ("rows", "is_blamed"),
+    [
+        (trials([3000] * 5, 450), True),
+        (trials([3000] * 5, 440), False),
+        (trials([500] * 5, 140), False),
+        (trials([3000] * 5, nan), False),
+        (trials([3000] * 5, [1200, 1200, nan, nan, nan]), True),
+        (trials([3000] * 5, [900, 900, 900, -900, 0]), False),
+        (trials([1100, 1200, 1700, 6000, 6000], [0, 0, 0, 4800, 4800]), False),
+        (trials([3100] * 5, nan, no_quorum_ms=nan), True),
+        (trials([3100] * 5, nan, no_quorum_ms=nan, elect_ms=2800), False),
+    ],
+    ids=["clear", "slight", "brief", "no repeat", "some repeats", "chance", "tail", "older", "older, late election"],
+)
+def test_the_client_timeout_is_blamed_if_the_usual_repeat_is_shorter(rows, is_blamed):
+    assert usually_timed_out(rows, "downtime_ms", 3000) == ["raft"] * is_blamed
+
+
+def test_a_tail_of_timeouts_is_counted_unless_it_sets_the_median():
+    [tail] = timeout_tails(trials([1700, 1700, 1700, 6000, 6000], [0, 0, 0, 4300, 4300]), 3000)
+    assert "2 of 5" in tail and "6.0 s" in tail
+    assert timeout_tails(trials([1700, 3000, 3000, 6000, 6000], [0, 1300, 1300, 4300, 4300]), 3000) == []
+    assert timeout_tails(trials([1700, 1700, 3400]), 3000) == []
+
+
+def test_a_leader_without_requests_is_ready_when_it_is_elected():
+    assert median_elections_ms(trials([5200], 3500, elect_ms=5100)) == {"raft": 1500}
+    assert median_elections_ms(trials([5200], 0, elect_ms=5100)) == {"raft": 5100}
+
+
+def test_the_time_without_a_quorum_is_in_no_phase():
+    briefly = trials([1800], no_quorum_ms=500)
+    assert [*phases_at(briefly, 0.5)] == pytest.approx([700, 300, 100, 200])
+    assert "0.50 s" in quorum_causes(briefly)[0]
+    assert (len(without_cut_off(briefly)), len(without_cut_off(trials([1800], no_quorum_ms=1000)))) == (1, 0)
+    assert quorum_causes(trials([1800])) == []
+
+
+def test_the_detection_is_the_median_of_all_trials_and_not_that_of_the_median_trial():
+    rows = trials([1650, 1650, 2000, 6000, 6000], detect_ms=[1100, 1200, 1450, 1200, 1200])
+    stalled = pd.DataFrame({"protocol": "epaxos", "detect_ms": [1400, 1600, 2200]})
+    [cause] = downtime_causes(rows, 1000, stalled=stalled)
+    assert "Raft 1.2 s" in cause and "EPaxos 1.6 s" in cause
+
+
+@pytest.mark.parametrize("kind", ["compare", "failover"])
+def test_the_setup_has_a_note_with_the_duration_the_timeout_and_the_first_leader(kind):
+    fault = {"kind": "pause", "target": "leader", "at": "3 s", "duration": "500 ms"}
+    scenario = {"faults": [fault], "client_timeout_ms": 1700.0, "leader": "none"}
+    lines = run_lines(Manifest.of({"kind": kind, "protocols": ["raft"], "scenario": scenario}))
+    [note] = notes_among(lines)
+    assert all(part in note.fact for part in ("500 ms", "1.7 s", "Chance"))
+    assert "client_timeout" not in " ".join(lines)
