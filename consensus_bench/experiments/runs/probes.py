@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import Options
+from consensus_bench.contract.options import accepted_options, accepts_option, option_value
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.metrics.backlog import TRANSIENT
 from consensus_bench.experiments.runs.measure import Numbers
@@ -110,11 +111,16 @@ def longer_timers(options: Options, factor: float) -> dict[str, Any]:
         "retry_ms": options.retry_ms * factor,
         "election_timeout_ms": [limit * factor for limit in options.election_timeout_ms],
     }
-    if limits := getattr(options, "replica_timeouts_ms", ()):
+    if limits := option_value(options, "replica_timeouts_ms", ()):
         timers["replica_timeouts_ms"] = [limit * factor for limit in limits]
-    if lease_ms := getattr(options, "lease_ms", 0):
-        timers["lease_ms"] = lease_ms * factor
-    return timers
+    if lease_ms := option_value(options, "lease_ms", 0.0):
+        timers["lease_ms"] = _as_declared(options, "lease_ms", lease_ms * factor)
+    return accepted_options(type(options), timers)
+
+
+def _as_declared(options: Options, name: str, ms: float) -> float:
+    """A user's protocol may take only whole milliseconds."""
+    return ms if accepts_option(type(options), name, ms) else round(ms)
 
 
 def _heartbeat_inflation(settings: Settings, options: Options) -> float:
@@ -136,10 +142,10 @@ def slowed(settings: Settings, factor: float) -> Settings:
     options = make_options(find_protocol(settings.protocol), settings.options, len(settings.geography.replicas))
     changes = longer_timers(options, max(1.0, factor / _heartbeat_inflation(settings, options)))
     for name in ("window", "max_inflight"):
-        if limit := getattr(options, name, 0):
+        if limit := option_value(options, name, 0.0):
             changes[name] = max(1, round(limit / factor))
-    if delay_ms := getattr(options, "batch_ms", 0):
-        changes["batch_ms"] = delay_ms * factor
+    if delay_ms := option_value(options, "batch_ms", 0.0):
+        changes["batch_ms"] = _as_declared(options, "batch_ms", delay_ms * factor)
     workload = settings.workload
     records = max(workload.hot_keys, round(workload.records / factor))  # preserves the conflict rate
     return replace(

@@ -10,6 +10,10 @@ from consensus_bench.experiments.throughput.search import BUSY, LATENCY_TARGET, 
 from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.maxima import ExplainedMaximum
+from consensus_bench.report.common.site_names import (
+    Named,
+    named_cause,
+)
 
 _Maxima: TypeAlias = Mapping[str, ExplainedMaximum]
 _NEARLY_ALL: Final = 0.9
@@ -143,18 +147,21 @@ def fault_notes(maxima: _Maxima, named: Callable[[str], str] = str) -> Iterator[
 
 def fault_clauses(maxima: _Maxima, named: Callable[[str], str] = str) -> Iterator[str]:
     """Say which clients a lasting fault leaves without service, and to which leader the maximum applies."""
-    for text, affected in _grouped(maxima, _unserved).items():
-        yield f"Under {names_of(affected)}, {named(text)}"
-    for sites, affected in _grouped(maxima, lambda each: " or ".join(each.successors)).items():
-        yield f"The maximum of {names_of(affected)} is that with the new leader in {named(sites)}"
+    for text, affected in _grouped(maxima, lambda each: _unserved(each, named)).items():
+        yield f"Under {names_of(affected)}, {text}"
+    for sites, affected in _grouped(maxima, lambda each: " or ".join(map(named, each.successors))).items():
+        yield f"The maximum of {names_of(affected)} is that with the new leader in {sites}"
 
 
-def _unserved(maximum: ExplainedMaximum) -> str:
+def _unserved(maximum: ExplainedMaximum, named: Named) -> str:
     if not maximum.unserved_sites:
         return ""
     if maximum.resource == NO_LOAD:
-        return ": ".join(filter(None, ("no site is served even at a light load", maximum.unserved_cause)))
-    return f"clients in {joined(maximum.unserved_sites)} are not served at any load; the maximum is that of the others"
+        return ": ".join(
+            filter(None, ("no site is served even at a light load", named_cause(maximum.unserved_cause, named)))
+        )
+    sites = joined(map(named, maximum.unserved_sites))
+    return f"clients in {sites} are not served at any load; the maximum is that of the others"
 
 
 def _grouped(maxima: _Maxima, text_of: Callable[[ExplainedMaximum], str]) -> dict[str, dict[str, ExplainedMaximum]]:

@@ -17,6 +17,9 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWo
 from consensus_bench.report.common.formatting import Places, display_name, joined, plural
 from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.scenario_rows import fault_text
+from consensus_bench.report.common.site_names import (
+    Named,
+)
 from consensus_bench.simulation.faults.kinds import InstantaneousFault
 from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import parse_fault
@@ -52,7 +55,7 @@ def run_lines(manifest: Manifest, *, load: str = "", has_faults: bool = False) -
     return [
         f"{'Measured' if manifest.live else 'Simulated'}{sites and ': '}{sites}.",
         f"{'; '.join([load, *changes])}.",
-        *fault_lines(settings, Places(manifest).named),
+        *fault_lines(settings, Places(manifest).city),
         *_fault_conditions(manifest, has_faults),
     ]
 
@@ -77,7 +80,7 @@ def _durations(manifest: Manifest) -> list[str]:
     if len({*spans}) == 1 and lasting == faults:
         return [f"{'The' if len(faults) == 1 else 'Each'} fault lasts {spans[0]}."]
 
-    named = Places(manifest).named
+    named = Places(manifest).city
     each = [f"{named(fault_name(fault))} {span}" for fault, span in zip(lasting, spans, strict=True)]
     return [f"Durations: {_first_few(each)}."] if each else []
 
@@ -87,7 +90,7 @@ def fault_lines(settings: Mapping[str, Any], with_cities: Callable[[str], str] =
     sentences = []
     for key, title in (("faults", "Faults"), ("background", "Background faults")):
         if settings.get(key):
-            sentences.append(f"{title}: {with_cities(_faults(settings[key]))}.")
+            sentences.append(f"{title}: {_faults(settings[key], with_cities)}.")
     if settings.get("restart_after"):
         sentences.append(f"Restart or repair after {settings['restart_after']:g} s.")
     if settings.get("nemesis") is not None:
@@ -97,14 +100,14 @@ def fault_lines(settings: Mapping[str, Any], with_cities: Callable[[str], str] =
     return [" ".join(sentences)] if sentences else []
 
 
-def _faults(faults: Sequence[Any]) -> str:
+def _faults(faults: Sequence[Any], named: Named) -> str:
     """List faults as ``--fault`` takes them, or count them by kind if they are many. A study may have them as text."""
     if len(faults) <= _MAX_LISTED or not all(isinstance(fault, Mapping) for fault in faults):
-        return "; ".join(map(_with_severity, faults))
+        return "; ".join(_with_severity(fault, named) for fault in faults)
     return ", ".join(f"{count} × {kind}" for kind, count in Counter(fault["kind"] for fault in faults).items())
 
 
-def _with_severity(fault: Any) -> str:
+def _with_severity(fault: Any, named: Named) -> str:
     """Format a fault with its rate, factor or delay, even if that is the default."""
     try:
         parsed = parse_fault(fault)
@@ -114,8 +117,8 @@ def _with_severity(fault: Any) -> str:
     usual = type(parsed)()
     severity = next((name for name in _SEVERITIES if getattr(usual, name, None) not in (None, 1)), "")
     if not severity or getattr(parsed, severity) != getattr(usual, severity):
-        return fault_text(fault)
-    return f"{fault_text(fault)},{_assignment(severity, getattr(usual, severity)).replace(' ', '')}"
+        return fault_text(fault, named)
+    return f"{fault_text(fault, named)},{_assignment(severity, getattr(usual, severity)).replace(' ', '')}"
 
 
 def _nemesis(table: Any) -> str:

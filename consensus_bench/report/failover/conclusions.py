@@ -26,8 +26,8 @@ from consensus_bench.report.common.blocks import Block
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.conditions import run_lines
-from consensus_bench.report.common.fault_names import describe_fault
-from consensus_bench.report.common.faults import outcomes
+from consensus_bench.report.common.fault_names import fault_heading
+from consensus_bench.report.common.faults import outcomes, with_cities
 from consensus_bench.report.common.formatting import display_name, joined, plural, under_each
 from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import (
@@ -47,6 +47,9 @@ from consensus_bench.report.common.notes import Note, condition, notes_among
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.roles import role_lines
+from consensus_bench.report.common.site_names import (
+    named_cause,
+)
 from consensus_bench.report.common.trials import (
     SATURATES,
     has_measured_causes,
@@ -138,7 +141,7 @@ def concluded_faults(run: FailoverResults) -> list[str]:
 def fault_title(run: FailoverResults, fault: str, protocol: str = "") -> str:
     """Describe ``fault`` in words, for one protocol or for all."""
     has_leader = run.recorded.has_leader and protocol not in run.recorded.leaderless
-    return run.places.with_cities(describe_fault(fault, run.recorded.sites, has_leader))
+    return fault_heading(fault, run.recorded, has_leader)
 
 
 @remembered
@@ -382,7 +385,7 @@ def _causes(run: FailoverResults, fault: str) -> dict[str, str]:
         if _keeps_faulty_leader(run, fault, trials):
             causes[name] = "the faulty leader is never replaced"
         elif trials["cause"].count():
-            causes[name] = run.places.named(trials["cause"].mode()[0])
+            causes[name] = named_cause(trials["cause"].mode()[0], run.places.city)
         elif tolerates.get(name, voters) < voters - left < left:
             causes[name] = f"{voters - left} of {voters} replicas are down, but it tolerates {tolerates[name]}"
         elif 2 * left > voters or name in with_several_groups(run.recorded):
@@ -504,7 +507,7 @@ def warnings_of(run: FailoverResults) -> list[str]:
         text.append(f"Operations without a response: {', '.join(counted)}.")
     if "outcome" in run.injected:
         refused = run.injected[~run.injected["outcome"].isin([TOOK_EFFECT, NO_EFFECT])]
-        text += [f"{run.places.with_cities(line, capitalize=False)}." for line in outcomes(refused)]
+        text += [f"{line}." for line in outcomes(with_cities(refused, run.places, with_codes=True))]
     text += [f"{line}." for line in run.no_effect_messages]
     if run.recorded.runs < run.recorded.planned_runs:
         text.append(f"Interrupted: the results cover {run.recorded.runs} of {run.recorded.planned_runs} trials.")

@@ -16,7 +16,7 @@ from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.caveats import failover_best_case
 from consensus_bench.report.common.checks import VERDICTS, check_label
 from consensus_bench.report.common.downtime_phases import BY_PHASE
-from consensus_bench.report.common.faults import kind_descriptions, outcomes
+from consensus_bench.report.common.faults import kind_descriptions, outcomes, with_cities
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import DOWNTIME
@@ -187,8 +187,8 @@ def _player(run: FailoverResults) -> list[Section]:
 
 
 def _outcomes(run: FailoverResults, fault: str) -> list[str]:
-    lines = outcomes(run.injected[run.injected["fault"] == fault])
-    return [f"{run.places.with_cities(line, capitalize=False)}." for line in lines]
+    lines = outcomes(with_cities(run.injected[run.injected["fault"] == fault], run.places, with_codes=True))
+    return [f"{line}." for line in lines]
 
 
 def _notes(run: FailoverResults, fault: str) -> list[str]:

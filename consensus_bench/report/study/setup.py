@@ -15,8 +15,8 @@ from consensus_bench.experiments.study.grid import has_local_reads
 from consensus_bench.report.common.cluster_lines import read_lines, target_lines, voter_lines
 from consensus_bench.report.common.conditions import run_lines
 from consensus_bench.report.common.election_setup import election_setup
-from consensus_bench.report.common.fault_names import describe_fault
-from consensus_bench.report.common.formatting import Places, joined, plural
+from consensus_bench.report.common.fault_names import fault_heading
+from consensus_bench.report.common.formatting import joined, plural
 from consensus_bench.report.common.groups import spread_lines
 from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.roles import role_lines
@@ -110,7 +110,7 @@ def _tested_fault(study: StudyRuns, shared: Manifest) -> list[str]:
     if study.kind != "failover":
         return []
     faults = study.results["fault"].unique()
-    return [f"{Places(shared).with_cities(describe_fault(each, shared.sites, shared.has_leader))}." for each in faults]
+    return [f"{fault_heading(each, shared, shared.has_leader)}." for each in faults]
 
 
 def _varied_fault(fault: Fault, study: StudyRuns) -> str:
