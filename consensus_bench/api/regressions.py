@@ -145,6 +145,7 @@ class DiffResult(msgspec.Struct, frozen=True):
             f"{len(self.regressions)} worse by more than {self.threshold:g} %"
         )
 
+    @literal_text({})
     def _repr_html_(self) -> str:
         from matplotlib.figure import Figure
 

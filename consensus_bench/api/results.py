@@ -26,6 +26,7 @@ from consensus_bench.experiments.study.store import RESULTS
 from consensus_bench.report.common.folder import Analysis, Charts, Folder
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.notes import Note, as_notes
+from consensus_bench.report.common.whole_figures import WholeFigure
 from consensus_bench.report.compare.write import write_report_of
 from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report
@@ -137,6 +138,9 @@ class BenchmarkResult(RunOutcome, Analysis, frozen=True, dict=True):
 
     def drawings(self, **options: str) -> Charts:
         return self.run.drawings(**options)
+
+    def whole_figures(self, **options: str) -> dict[str, WholeFigure]:
+        return self.run.whole_figures(**options)
 
     if not TYPE_CHECKING:  # so that type checkers reject names that are not declared
 

@@ -23,18 +23,23 @@ from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.store import how_to_finish, unfinished_runs
 from consensus_bench.experiments.upgrades.scenarios import print_note
 from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.formatting import renamed
 from consensus_bench.report.common.style import svg
 from consensus_bench.report.compare.plots.figures import RunWithFigures
 from consensus_bench.report.memo import remembering
-from consensus_bench.report.paper import PaperLook, RunPlots, plot_run
+from consensus_bench.report.paper import PaperLook, RunPlots, chart_names, plot_run
 from consensus_bench.report.readers import kind_of
 from consensus_bench.report.study.curves import Curves, PlotSpec
-from consensus_bench.report.study.export import plotted_points, write_plot
+from consensus_bench.report.study.export import plot_caption, plotted_points, write_plot
 from consensus_bench.report.study.query import curves
+from consensus_bench.report.study.sections import StudyReport
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
     from pandas import DataFrame
+
+_STUDY_FIGURES = ("map", "winner", "study")
+"""The names of the figures in a study's report, without their numbers."""
 
 
 @expands(StudyOptions)
@@ -73,8 +78,15 @@ class Plot(Curves):
     font_size = 8.0
     files: tuple[Path, ...] = ()
     """The PDF, SVG, PNG and LaTeX files, in this order, if ``out`` was given."""
+    _folder = Path()
     csv_file: Path | None = None
     """The file with ``points``, if ``out`` was given."""
+
+    @property
+    def caption(self) -> str:
+        """What the figure and the table show, with the study's conditions and warnings. ``out`` gets it as LaTeX."""
+        with renamed(self.labels or {}):
+            return plot_caption(self, self.labels or {}, StudyReport(self._folder).notes)
 
     @property
     def points(self) -> DataFrame:
@@ -137,6 +149,7 @@ def plot(
 
     A comparison, a throughput search, a failover run or elections give their usual charts and their main table, or the
     ``charts`` that you name. ``site`` selects one site's CDF, and ``where`` one ``fault`` or ``kind`` of operation.
+    Any figure of any report can be named, such as "critical_path" or a study's "map".
 
     A study gives the measure ``y`` against ``x``, a varied setting or another measure. ``y`` is a column of its
     table or else of ``scores``, and defaults to the mean latency, the max throughput or the downtime.
@@ -157,10 +170,8 @@ def plot(
     path = Path(folder)
     names = [charts] if isinstance(charts, str) else [*charts]
     spec = PlotSpec(x, y, by, where or {}, site, metric, ratio_to)
-    if kind_of(path) != "study":
+    if kind_of(path) != "study" or names or x.partition("-")[0] in _STUDY_FIGURES:
         return _plot_run(path, names, spec, PaperLook(width, font_size, labels or {}), Path(out) if out else None)
-    if names:
-        raise ConfigError(f"{path}: a study has no chart '{names[0]}'; choose the axes with --x and --y")
 
     result = Plot(*curves(path, spec))
     x = x or result.spec.x
@@ -168,6 +179,7 @@ def plot(
     result.labels = labels
     result.width = width
     result.font_size = font_size
+    result._folder = path
     protocols = (line.partition(", ")[0] for line in result.values)
     shown = [*dict.fromkeys(filter(None, [*protocols, ratio_to, x, y]))]
     for name in labels or ():
@@ -177,7 +189,7 @@ def plot(
         print_note(f"{missing:,} runs of the study are not finished; {how_to_finish(path)}")
     if out:
         stem = Path(out) / f"{y}-by-{x}{'-ratio' if ratio_to else ''}"
-        *files, result.csv_file = write_plot(result, stem, labels or {}, width, font_size)
+        *files, result.csv_file = write_plot(result, stem, labels or {}, width, font_size, result.caption)
         result.files = tuple(files)
     return result
 
@@ -193,21 +205,33 @@ def _check_math(labels: Mapping[str, str]) -> None:
             raise ConfigError(f"--label {name}={text}: the text between dollar signs is not valid math") from None
 
 
+def _check_study_figures(study: StudyReport, names: list[str], spec: PlotSpec) -> None:
+    known = study.whole_figures()
+    for name in names or [spec.x]:
+        if name not in known:
+            choices = ", ".join(known) or "none"
+            raise ConfigError(f"{study.folder}: has no chart '{name}'; it has {choices}, and --x and --y draw others")
+    if any([spec.x, spec.y, spec.by, spec.where, spec.site, spec.ratio_to, spec.metric != "execute"]):
+        raise ConfigError(f"'{names[0]}' is drawn as in the report; omit its name to choose the axes and the runs")
+
+
 @remembering()
 def _plot_run(path: Path, names: list[str], spec: PlotSpec, look: PaperLook, out: Path | None) -> RunPlots:
-    run = load(path)
+    run = StudyReport(path) if kind_of(path) == "study" else load(path)
     assert isinstance(run, Folder)
-    if spec.x and not names and spec.x in run.drawings():
+    if spec.x and not names and spec.x in chart_names(run, {}):
         names = [spec.x]
         spec = replace(spec, x="")
+    if isinstance(run, StudyReport):
+        _check_study_figures(run, names, spec)
     of_studies = {"--x": spec.x, "--y": spec.y, "--by": spec.by, "--ratio-to": spec.ratio_to}
     for flag, is_given in (*of_studies.items(), ("--metric", spec.metric != "execute")):
         if is_given:
-            charts = ", ".join(run.drawings()) or "none"
+            charts = ", ".join(chart_names(run, {})) or "none"
             raise ConfigError(f"{flag}: only for a study; the charts of {path} are {charts}")
 
     found = plot_run(run, names, {**spec.where, **({"site": spec.site} if spec.site else {})}, look, out)
-    protocols = [*run.scores.index.unique("protocol")] if look.labels else []
+    protocols = [*run.scores.index.unique("protocol")] if look.labels and run.recorded.kind != "reproduce" else []
     for name in look.labels:
         if name not in protocols:
             print_note(f"--label {name} is not used; this run has {', '.join(protocols)}")

@@ -37,13 +37,16 @@ from consensus_bench.experiments.config.flag_values import pairs
 @number("INCHES", "--width", default=3.3, help="Set the figure's width; the default fits one column of a paper.")
 @number("POINTS", "--font-size", default=8.0, help="Set the font size.")
 @click.option(
-    "--out", metavar="DIR", help="Write the files to DIR.  [default: paper/ in the run's folder, or a study's figures/]"
+    "--out",
+    metavar="DIR",
+    help="Write the files to DIR.  [default: paper/ in the run's folder, or figures/ for --x and --y]",
 )
 def command(folder: str, where: tuple[str, ...], labels: tuple[str, ...], out: str | None, **flags: Any) -> None:
     """Write figures as PDF, SVG and PNG, their data as CSV, and tables as LaTeX.
 
     A run of compare, throughput, failover or elections gives its usual charts and its main table, each with a caption.
-    CHART selects other charts, such as tail; an unknown name lists them. --site selects one site's CDF.
+    CHART selects any figure of any report, such as tail, critical_path or map; an unknown name lists them.
+    --site selects one site's CDF.
 
     A study gives a metric against a setting or another metric. Error bars are 95% confidence intervals over the runs;
     failover studies show medians, which need six runs for one. If two lines cross, the measured values around the
@@ -59,7 +62,7 @@ def command(folder: str, where: tuple[str, ...], labels: tuple[str, ...], out: s
     from consensus_bench.report.readers import kind_of
 
     flags |= {"where": pairs("--where", where, "KEY=VALUE"), "labels": pairs("--label", labels, "NAME=TEXT")}
-    default = Path(folder) / ("figures" if kind_of(Path(folder)) == "study" else "paper")
+    default = Path(folder) / ("figures" if kind_of(Path(folder)) == "study" and not flags["charts"] else "paper")
     result = plot(folder, out=out or default, **flags)
     for line in (*result.findings(), *result.files, result.csv_file) if isinstance(result, Plot) else result.lines():
         click.echo(line)

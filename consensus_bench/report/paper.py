@@ -1,4 +1,4 @@
-"""The charts and the main table of a comparison, a throughput search, a failover run or elections, for a paper."""
+"""The figures of any report and the main table of a benchmark, for a paper."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import filled, renamed
-from consensus_bench.report.common.latex import WithMath, escaped, needs_both_columns, tabular
+from consensus_bench.report.common.latex import WithMath, needs_both_columns, tabular, write_caption, write_tex
 from consensus_bench.report.common.notes import Note, facts
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.row_chart import chart_inches
 from consensus_bench.report.common.style import (
+    at_width,
     displayable,
     legend_above,
     literal_text,
@@ -26,12 +27,14 @@ from consensus_bench.report.common.style import (
     save_for_paper,
     small_points,
 )
+from consensus_bench.report.common.whole_figures import DESIGNED_POINTS, magnify
 from consensus_bench.report.compare.plots import figures
 from consensus_bench.report.failover import charts as failover
 from consensus_bench.report.failover.conclusions import fault_table, fault_title
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.readers import ComparisonRun, FailoverRun, kind_of
 from consensus_bench.report.study.export import write_frame
+from consensus_bench.report.study.sections import StudyReport
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -59,13 +62,14 @@ _METRICS: Final = {
     "load": "load",
     "load_p99": "load",
     "latency_by_load": "load",
-    "conflict": "conflict",
+    **dict.fromkeys(("conflict", "conflict_p99", "fast_path"), "conflict"),
+    **dict.fromkeys(("downtime", "downtime_contended", "downtime_by_phase", "longest_wait"), "failover"),
 }
 """The metric whose notes a comparison's chart needs, unless it shows the runs that measure latency."""
 
 
 class RunChart(NamedTuple):
-    """A ``figure``, its ``caption``, and the values that it draws as ``points``."""
+    """A ``figure``, its ``caption``, and the values that it draws as ``points``. A map or a diagram has none."""
 
     figure: Figure
     caption: str
@@ -73,7 +77,7 @@ class RunChart(NamedTuple):
 
 
 class RunPlots:
-    """The result of ``plot`` for any run but a study. A notebook shows the figures."""
+    """The result of ``plot`` for any run, except for a study's ``x`` and ``y``. A notebook shows the figures."""
 
     charts: dict[str, RunChart]
     """By the name of their files, such as "compare-distribution". Each has ``figure``, ``caption`` and ``points``."""
@@ -88,7 +92,8 @@ class RunPlots:
     def lines(self) -> list[str]:
         """List the PDF files and the LaTeX table, with the place that it needs."""
         pdfs = [path for path in self.files if path.suffix == ".pdf"]
-        lines = [str(path) if len(self.charts[path.stem].points) else f"{path} (has no values)" for path in pdfs]
+        blank = [stem for stem, chart in self.charts.items() if len(chart.points.columns) and chart.points.empty]
+        lines = [f"{path} (has no values)" if path.stem in blank else str(path) for path in pdfs]
         if self.table and self.files:
             place = "both columns: use table*" if needs_both_columns(self.table) else "one column"
             lines.append(f"{self.files[-1]} ({place})")
@@ -118,31 +123,59 @@ def plot_run(
         check_output(out)
     with renamed(look.labels), literal_text(paper_style(look.font_size)):
         charts = {}
-        for name in _chosen(run, kind, names, options):
-            for variant in _variants(run, name, options):
-                stem = re.sub(r"[^\w-]+", "_", "-".join([kind, name, *variant.values()]))
-                charts[stem] = _chart(run, name, variant, look)
+        for name, selected in _chosen(run, kind, names, options):
+            draw = _chart if name in run.drawings(**selected) else _whole_figure
+            for variant in _variants(run, name, selected):
+                charts[_stem(run, f"{kind}-{name}", variant)] = draw(run, name, variant, look)
 
         found = RunPlots(charts)
-        if not names and "site" not in options:
+        if kind in _USUAL and not names and "site" not in options:
             found.table = _main_table(run, options.get("fault", ""), look.labels)
         if out:
             found.files = _write(found, run, out, look.labels)
     return found
 
 
-def _chosen(run: Folder, kind: str, names: Sequence[str], options: Mapping[str, str]) -> list[str]:
-    if kind not in _USUAL:
-        raise ConfigError(f"{run.folder}: is a run of `{kind}`; plot takes those of {', '.join(_USUAL)} and study")
-    known = run.drawings(**options)
+def _chosen(
+    run: Folder, kind: str, names: Sequence[str], options: Mapping[str, str]
+) -> list[tuple[str, Mapping[str, str]]]:
+    """Return the name and the options of each chart to draw."""
+    known = chart_names(run, options)
+    if kind not in _USUAL and not known:
+        raise ConfigError(f"{run.folder}: this run of `{kind}` has no figure")
     for name in names:
         if name not in known:
             hint = did_you_mean(name, known) if known else ""
             raise ConfigError(f"{run.folder}: has no chart '{name}'{' by site' if 'site' in options else ''}{hint}")
 
     has_faults = isinstance(run, figures.RunWithFigures) and len(run.faults) > 0
-    usual = (*_USUAL[kind], *(["timeline"] if has_faults else []))
-    return [*names] or [name for name in usual if name in known]
+    usual = (*_USUAL.get(kind, known), *(["timeline"] if has_faults else []))
+    return [known[name] for name in names or usual if name in known]
+
+
+def chart_names(run: Folder, options: Mapping[str, str]) -> dict[str, tuple[str, Mapping[str, str]]]:
+    """Map each name that ``plot`` accepts to a chart and its options. A failover report numbers its faults."""
+    charts = () if isinstance(run, StudyReport) else run.drawings(**options)  # a study's are chosen with ``x``
+    names = [*charts, *run.whole_figures(**options)]
+    known = {name: (name, options) for name in names}
+    if isinstance(run, FailoverRun) and not options:
+        for number, fault in enumerate(run.faults, 1):
+            known |= {f"{name}-{number}": (name, {"fault": fault}) for name in names}
+    return known
+
+
+def _stem(run: Folder, prefix: str, options: Mapping[str, str]) -> str:
+    """Name a chart's files. Faults that differ only in punctuation are numbered."""
+    stem = _file_name("-".join([prefix, *options.values()]))
+    if isinstance(run, FailoverRun) and "fault" in options:
+        alike = [fault for fault in run.faults if _file_name(fault) == _file_name(options["fault"])]
+        if alike[0] != options["fault"]:
+            return f"{stem}--{alike.index(options['fault']) + 1}"
+    return stem
+
+
+def _file_name(text: str) -> str:
+    return re.sub(r"[^\w-]+", "_", text)
 
 
 def _variants(run: Folder, name: str, options: Mapping[str, str]) -> list[dict[str, str]]:
@@ -152,6 +185,18 @@ def _variants(run: Folder, name: str, options: Mapping[str, str]) -> list[dict[s
     if isinstance(run, figures.RunWithFigures) and "kind" not in options:
         return [{**options, "kind": kind} for kind in figures.kinds_drawn(run, name)] or [{**options}]
     return [{**options}]
+
+
+def _whole_figure(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) -> RunChart:
+    import pandas as pd
+
+    factor = look.font_size / DESIGNED_POINTS
+    with at_width(look.width / factor):
+        draw, caption = run.whole_figures(**options)[name]
+        figure = draw()
+    magnify(figure, factor)
+    _typeset_math(figure, look.labels.values())
+    return RunChart(figure, facts([caption, *_chart_notes(run, name, options.get("fault", ""))]), pd.DataFrame())
 
 
 def _chart(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) -> RunChart:
@@ -171,7 +216,7 @@ def _chart(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) 
         _widen_solid_line(figure.axes[0])
         legend_above(figure, _HANDLE_LENGTH)
 
-    caption = ""
+    caption = "Distribution of the time to elect a leader."
     if isinstance(run, FailoverRun):
         fault = options.get("fault", run.faults[0])
         caption = failover.chart_caption(run, name, fault)
@@ -181,18 +226,13 @@ def _chart(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) 
         inches = figures.rows_inches(run.by_kind.get(options.get("kind", ""), run), name) or inches
 
     _fit(figure, 0.85 * inches * look.font_size / 8, look.labels.values())
-    caption = facts([caption or _axis_caption(figure.axes[0]), *_chart_notes(run, name, options.get("fault", ""))])
+    caption = facts([caption, *_chart_notes(run, name, options.get("fault", ""))])
     return RunChart(displayable(figure), caption, chart_data(figure))
 
 
 def _chart_notes(run: Folder, name: str, fault: str) -> list[Note]:
     metrics = [_METRICS.get(name, "latency")] if isinstance(run, ComparisonRun) else []
     return [note for note in run.notes if note.concerns(*metrics, fault=fault)]
-
-
-def _axis_caption(axes: Any) -> str:
-    text = " by ".join(label for label in (axes.get_ylabel(), axes.get_xlabel()) if label)
-    return f"{text[:1].upper()}{text[1:]}.".replace("\n", " ")
 
 
 def _widen_solid_line(axes: Any) -> None:
@@ -215,14 +255,21 @@ def _hatch_bars(axes: Any) -> int:
     return sum(map(len, groups))
 
 
-def _fit(figure: Figure, inches: float, labels: Iterable[str]) -> None:
-    """Keep all text legible, typeset the math in ``labels``, and add the legend's height to that of the chart."""
+def _typeset_math(figure: Figure, labels: Iterable[str]) -> None:
     from matplotlib.text import Text
 
     with_math = [label for label in labels if "$" in label]
     for text in figure.findobj(Text):
-        text.set_fontsize(max(float(text.get_fontsize()), small_points()))
         text.set_parse_math(any(label in " ".join(text.get_text().split()) for label in with_math))
+
+
+def _fit(figure: Figure, inches: float, labels: Iterable[str]) -> None:
+    """Keep all text legible, typeset the math in ``labels``, and add the legend's height to that of the chart."""
+    from matplotlib.text import Text
+
+    for text in figure.findobj(Text):
+        text.set_fontsize(max(float(text.get_fontsize()), small_points()))
+    _typeset_math(figure, labels)
     legend_inches = sum(legend.get_window_extent().height for legend in figure.legends) / figure.dpi
     height = inches or figure.get_figheight()
     figure.set_figheight(height + legend_inches)
@@ -272,21 +319,14 @@ def _write(found: RunPlots, run: Folder, out: Path, labels: Mapping[str, str]) -
     with writing(out) as stage:
         for stem, chart in found.charts.items():
             names += [path.name for path in save_for_paper(chart.figure, stage / stem)]
-            write_frame(stage / f"{stem}.csv", chart.points)
-            names += [f"{stem}.csv", _write_caption(stage, stem, chart.caption, labels)]
+            if len(chart.points.columns):
+                write_frame(stage / f"{stem}.csv", chart.points)
+                names.append(f"{stem}.csv")
+            names.append(write_caption(stage, stem, chart.caption, labels))
 
         if found.table:
             stem = f"{kind_of(run.folder)}-scorecard"
             write_frame(stage / f"{stem}.csv", run.scores.reset_index())
-            (stage / f"{stem}.tex").write_text(tabular(found.table), encoding="utf-8")
-            names += [f"{stem}.csv", _write_caption(stage, stem, found.table.caption, labels), f"{stem}.tex"]
+            write_tex(stage / f"{stem}.tex", tabular(found.table))
+            names += [f"{stem}.csv", write_caption(stage, stem, found.table.caption, labels), f"{stem}.tex"]
     return tuple(out / name for name in names)
-
-
-def _write_caption(folder: Path, stem: str, caption: str, labels: Mapping[str, str]) -> str:
-    text = escaped(caption)
-    for label in labels.values():
-        text = text.replace(escaped(label), escaped(label, keep_math=True))
-    path = folder / f"{stem}-caption.tex"
-    path.write_text(f"\\caption{{{text}}}\n", encoding="utf-8")
-    return path.name

@@ -6,7 +6,7 @@ import textwrap
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.report.common.style import BOUND, PALETTE, legend_above
+from consensus_bench.report.common.style import BOUND, PALETTE, legend_above, new_figure
 from consensus_bench.reproduce.values import Value
 
 if TYPE_CHECKING:
@@ -41,10 +41,9 @@ def _scatter(axes: Axes, points: Sequence[tuple[Value, float, float]]) -> None:
 
 def parity_plot(values: Sequence[Value]) -> Figure:
     """Plot simulated against published values of one unit, with a tolerance band around the line of equality."""
-    from matplotlib.figure import Figure
     from matplotlib.ticker import LogLocator
 
-    figure = Figure(layout="constrained")
+    figure = new_figure(layout="constrained")
     axes = figure.add_subplot()
     unit = unit_of(values[0])
     points = [(value, value.published, value.simulated) for value in values if value.simulated is not None]
@@ -70,10 +69,8 @@ def parity_plot(values: Sequence[Value]) -> Figure:
 
 def deviation_plot(values: Sequence[Value]) -> Figure:
     """Plot the deviation of each value, with one row per experiment."""
-    from matplotlib.figure import Figure
-
     names = list(dict.fromkeys(value.experiment for value in values))
-    figure = Figure(figsize=(4.4, 1.1 + 0.3 * len(names)), layout="constrained")
+    figure = new_figure(figsize=(4.4, 1.1 + 0.3 * len(names)), layout="constrained")
     axes = figure.add_subplot(xlabel="simulated vs. published (%, at most 100)", ylim=(len(names) - 0.5, -0.5))
     axes.axvline(0, color="black", lw=0.5)
     points = [

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
+from itertools import product
 from pathlib import Path
 from statistics import median
 from typing import TYPE_CHECKING, Final
@@ -14,6 +16,7 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_section, print_table
 from consensus_bench.report.common.style import PANEL, drawing, save
+from consensus_bench.report.common.whole_figures import WholeFigure
 from consensus_bench.report.common.write import write_run_report
 from consensus_bench.reproduce.experiment import MEASURED, MEASURES, NOT_MEASURED, Experiment, classified
 from consensus_bench.reproduce.figures import UNITS, deviation_plot, parity_plot, unit_of
@@ -50,6 +53,9 @@ class Reproduction(Folder):
         import pandas as pd
 
         return pd.read_csv(open_csv(self.folder / TABLE))
+
+    def whole_figures(self, **_options: str) -> dict[str, WholeFigure]:
+        return {name: figure for _, name, figure in _figures(self)}
 
     @property
     def violations(self) -> list[str]:
@@ -161,6 +167,21 @@ def _section(name: str, experiment: Experiment, values: Sequence[Value]) -> Sect
     return Section(name, experiment.title, [" ".join(text.split()) for text in paragraphs if text.strip()], [table])
 
 
+def _figures(run: Reproduction) -> list[tuple[str, str, WholeFigure]]:
+    """Return each figure with its experiment, which is "" for all, and its name."""
+    found: list[tuple[str, str, WholeFigure]] = []
+    plotted = [value for value in run.compared if unit_of(value) and value.simulated is not None]
+    for name, unit in product(run.experiments, UNITS.values()):
+        values = [value for value in plotted if value.experiment == name and unit_of(value) == unit]
+        if values:
+            caption = "Simulated against published; the band is the tolerance."
+            found.append((name, f"experiment-{len(found) + 1}", WholeFigure(partial(parity_plot, values), caption)))
+    if plotted and len(run.experiments) > 1:
+        caption = "Error of each numeric value, capped at +100 %."
+        found.append(("", "deviation", WholeFigure(partial(deviation_plot, plotted), caption)))
+    return found
+
+
 def write_report(folder: Path, out: Path | None = None) -> Path:
     """Write report.html, report.md and the figures, and return the path of the HTML page."""
     run = Reproduction(folder)
@@ -170,16 +191,10 @@ def write_report(folder: Path, out: Path | None = None) -> Path:
     @drawing(PANEL)
     def draw(stage: Path) -> dict[str, str]:
         drawn: dict[str, str] = {}
-        plotted = [value for value in run.compared if unit_of(value) and value.simulated is not None]
-        for name, section in zip(run.experiments, sections[1:], strict=True):
-            for unit in UNITS.values():
-                if values := [value for value in plotted if value.experiment == name and unit_of(value) == unit]:
-                    figure = f"experiment-{len(drawn) + 1}"
-                    drawn[figure] = save(parity_plot(values), stage / "figures", figure)
-                    section.figures.append((figure, "Simulated against published; the band is the tolerance."))
-        if plotted and len(run.experiments) > 1:
-            drawn["deviation"] = save(deviation_plot(plotted), stage / "figures", "deviation")
-            sections[0].figures.append(("deviation", "Error of each numeric value, capped at +100 %."))
+        by_experiment = dict(zip(["", *run.experiments], sections, strict=True))
+        for experiment, name, figure in _figures(run):
+            drawn[name] = save(figure.draw(), stage / "figures", name)
+            by_experiment[experiment].figures.append((name, figure.caption))
         return drawn
 
     return write_run_report(run, "Published against simulated results", sections, draw, out)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from consensus_bench.checking.report.labels import label_of, message_of
 from consensus_bench.checking.report.model_check import numbered_steps
 from consensus_bench.checking.report.spacetime import LEFT, MARGIN, Picture, columns_of, stacked
-from consensus_bench.report.common.style import RC, save
+from consensus_bench.report.common.style import drawing, save
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -38,9 +38,7 @@ def repetition_figure(repetition: Repetition) -> Figure:
 
 def write_repetition(repetition: Repetition, folder: Path, name: str) -> str:
     """Write the diagram as ``name.png`` and ``name.svg``, and return the SVG."""
-    from matplotlib.style import context
-
-    with context(["default", RC]):
+    with drawing():
         return save(repetition_figure(repetition), folder, name)
 
 

@@ -25,7 +25,7 @@ from consensus_bench.report.common.faults import FAULT
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import display_name, filled
 from consensus_bench.report.common.page import Section
-from consensus_bench.report.common.style import BOUND, PALETTE, RC, save
+from consensus_bench.report.common.style import BOUND, PALETTE, drawing, save
 from consensus_bench.report.frames import Frame, protocol_table
 from consensus_bench.simulation.faults.kinds import KINDS, LinkFault
 from consensus_bench.simulation.recorder import Recorded
@@ -87,7 +87,6 @@ def draw_failure(file: Path) -> Path | None:
     A scenario (.toml) is rerun to record its last messages. A trace (.json) is drawn if it has at most ``MAX_STEPS``
     steps. For a longer trace or any other file, nothing is drawn and the result is None.
     """
-    from matplotlib.style import context
 
     if file.suffix == ".json":
         trace = read_trace(file)
@@ -97,7 +96,7 @@ def draw_failure(file: Path) -> Path | None:
             write_space_time(trace, stage, file.stem)
     elif file.suffix == ".toml":
         recording = record(load_scenario(file))
-        with context(["default", RC]), writing(file.parent) as stage:
+        with drawing(), writing(file.parent) as stage:
             save(space_time(recording), stage, file.stem)
     else:
         return None

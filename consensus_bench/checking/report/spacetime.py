@@ -25,7 +25,7 @@ from consensus_bench.checking.report.step_notes import (
     state_notes,
 )
 from consensus_bench.checking.report.text_layout import FONT, LINE, Box, Line, Segment, place_along, width_of
-from consensus_bench.report.common.style import PALETTE, RC, literal_text, save
+from consensus_bench.report.common.style import PALETTE, drawing, literal_text, save
 from consensus_bench.report.player.scene import REJECTED, name_and_tone
 
 if TYPE_CHECKING:
@@ -66,20 +66,17 @@ def space_time(trace: Trace, story: Sequence[str] = ()) -> Figure:
 
 def write_space_time(trace: Trace, folder: Path, name: str, story: Sequence[str] = ()) -> str:
     """Write the diagram as ``name.png`` and ``name.svg``, and return the SVG."""
-    from matplotlib.style import context
-
-    with context(["default", RC]):
+    with drawing():
         return save(space_time(trace, story), folder, name, DPI)
 
 
 def stacked(pictures: Sequence[Picture]) -> Figure:
     """Draw ``pictures`` from top to bottom in one figure."""
     from matplotlib.figure import Figure
-    from matplotlib.style import context
 
     width = max(picture.width for picture in pictures)
     height = sum(picture.height for picture in pictures)
-    with context(["default", RC]):
+    with drawing():
         figure = Figure(figsize=(width, height))
         for picture, bottom in zip(pictures, accumulate(picture.height for picture in pictures), strict=True):
             area = (0, 1 - bottom / height, picture.width / width, picture.height / height)

@@ -7,7 +7,7 @@ from functools import cached_property
 from inspect import signature
 from io import StringIO
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import Manifest
@@ -15,6 +15,7 @@ from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.notes import Note, as_notes, notes_among
 from consensus_bench.report.common.page import WIDTH, Section, print_section, section_html
 from consensus_bench.report.common.style import PANEL, RC, legend_above, literal_text, svg
+from consensus_bench.report.common.whole_figures import WholeFigure
 from consensus_bench.report.live import live_notes
 from consensus_bench.report.memo import remembering
 
@@ -52,6 +53,10 @@ class Analysis:
             raise ConfigError(f"{self.__fspath__()}: its charts cannot be selected by {name}{choices}")
         return self._charts(**options)
 
+    def whole_figures(self, **_options: str) -> dict[str, WholeFigure]:
+        """Return the report's figures that are not among the ``drawings``, by name. It takes the same options."""
+        return {}
+
     @property
     def scores(self) -> DataFrame:
         """A row per thing compared, and a column per measure, named with its unit. Too few samples give NaN."""
@@ -64,19 +69,33 @@ class Analysis:
         A comparison has its report's first charts, "latency", "throughput" and "failover", as well as "distribution"
         (the CDF), "load", "conflict" and more. It takes ``kind="read"`` or "write", and for a CDF ``site``. A failover
         run has "failover", "timeline" and "outage", and takes ``fault``. For a study, ``name`` is a varied setting, and
-        ``y`` a column of ``scores``. An unknown name lists the known ones.
+        ``y`` a column of ``scores``. Maps and diagrams keep the report's style, and take no ``ax``. An unknown name
+        lists the known ones.
         """
         import matplotlib.pyplot as plt
 
         charts = self.drawings(**options)
         if (name := name or next(iter(charts), "")) not in charts:
-            raise ConfigError(f"{self.__fspath__()}: has no chart '{name}'; it has {', '.join(charts) or 'none'}")
+            return self._plot_whole(name, ax, options)
         with literal_text():
             axes = ax or plt.subplots(layout="constrained")[1]
             charts[name](axes)
             if axes.get_legend_handles_labels()[0]:
                 axes.legend()
         return axes
+
+    def _plot_whole(self, name: str, ax: Axes | None, options: dict[str, str]) -> Axes:
+        import matplotlib.pyplot as plt
+
+        whole = self.whole_figures(**options)
+        if name not in whole:
+            known = ", ".join([*self.drawings(**options), *whole]) or "none"
+            raise ConfigError(f"{self.__fspath__()}: has no chart '{name}'; it has {known}")
+        if ax:
+            raise ConfigError(f"'{name}' needs a figure of its own; omit ax")
+        with literal_text(RC):
+            figure = whole[name].draw()
+        return plt.figure(FigureClass=cast("Any", lambda **_: figure)).axes[0]  # so that pyplot shows it
 
     def __fspath__(self) -> str:
         return str(self.folder)  # type: ignore[attr-defined]  # a field or an attribute of the subclass

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
 from typing import Final
 
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.report.common.page import Table
 
 _COLUMN_PT: Final = 229
@@ -33,10 +35,21 @@ _TEXT_COMMANDS: Final = {
 _MATH_COMMANDS: Final = {
     "µ": "mu", "μ": "mu", "≥": "geq", "≤": "leq", "±": "pm", "×": "times", "→": "to", "∞": "infty", "≈": "approx",
 }  # fmt: skip
+_GREEK_NAMES: Final = (
+    "alpha beta gamma delta varepsilon epsilon zeta eta theta vartheta iota kappa lambda nu xi pi rho varsigma sigma "
+    "tau upsilon varphi phi chi psi omega Gamma Delta Delta Theta Lambda Xi Pi Sigma Upsilon Phi Psi Omega Omega"
+)
+_GREEK: Final = dict(zip("αβγδεϵζηθϑικλνξπρςστυφϕχψωΓΔ\u2206ΘΛΞΠΣΥΦΨΩ\u2126", _GREEK_NAMES.split(), strict=True))
+_LIKE_LATIN: Final = dict(zip("ΑΒΕΖΗΙΚΜΝΟΡΤΧο−", "ABEZHIKMNOPTXo-", strict=True))
+_SYMBOLS: Final = _MATH_COMMANDS | _GREEK
+_IN_MATH: Final = str.maketrans(_LIKE_LATIN | {char: f"{{\\{name}}}" for char, name in _SYMBOLS.items()})
+_UNSUPPORTED: Final = re.compile("[«»ÐðÞþĄąĐđĘęĦħĮįĸĿŀŉŊŋŦŧŲųſ]|[^\\x00-\\u017fȘșȚț–—‘’“”…†‡•€™←]")
+"""The characters that pdflatex rejects in its default font encoding."""
 _ESCAPES: Final = str.maketrans(
     {char: f"\\{char}" for char in "&%$#_{}"}
     | {char: f"\\text{name}{{}}" for char, name in _TEXT_COMMANDS.items()}
-    | {char: f"$\\{name}$" for char, name in _MATH_COMMANDS.items()}
+    | {char: f"$\\{name}$" for char, name in _SYMBOLS.items()}
+    | _LIKE_LATIN
     # At the start of a row, LaTeX would read [ and * as arguments of the previous row's line break.
     | {char: f"{{{char}}}" for char in "[*"}
 )
@@ -53,7 +66,25 @@ def escaped(text: str, keep_math: bool = False) -> str:
     parts = text.split("$")
     if len(parts) % 2 == 0 or not keep_math:
         parts = [text]
-    return "$".join(part if number % 2 else part.translate(_ESCAPES) for number, part in enumerate(parts))
+    return "$".join(part.translate(_IN_MATH if number % 2 else _ESCAPES) for number, part in enumerate(parts))
+
+
+def write_tex(path: Path, text: str) -> None:
+    """Write a LaTeX file, and warn if pdflatex cannot typeset it."""
+    path.write_text(text, encoding="utf-8")
+    typeset = "".join(line for line in text.splitlines() if not line.startswith("%"))
+    if _UNSUPPORTED.search(typeset):
+        warn_once("a name has characters that pdflatex lacks by default: use LuaLaTeX with a font that has them")
+
+
+def write_caption(folder: Path, stem: str, caption: str, labels: Mapping[str, str]) -> str:
+    """Write the caption of the files ``stem``, with the math of ``labels``, and return its file's name."""
+    text = escaped(caption)
+    for label in labels.values():
+        text = text.replace(escaped(label), escaped(label, keep_math=True))
+    name = f"{stem}-caption.tex"
+    write_tex(folder / name, f"\\caption{{{text}}}\n")
+    return name
 
 
 def needs_both_columns(table: Table) -> bool:

@@ -437,7 +437,7 @@ def _label_size(axes: Axes, text: str, font_size: int) -> tuple[float, float]:
     return box.width + 3 * px_per_point, box.height + 2 * px_per_point
 
 
-@literal_text()
+@literal_text({})
 def write_topology_figures(
     topology: Topology,
     folder: Path,

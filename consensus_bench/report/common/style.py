@@ -51,6 +51,7 @@ NOT_MEASURED: Final = "not measured"
 _LEGIBLE_POINTS: Final = 7.49
 """Text of this size still has 7 pt if its figure is scaled to a narrow column."""
 _has_own_style: Final = ContextVar("has_own_style", default=False)
+_forced_inches: Final = ContextVar("forced_inches", default=0.0)
 
 
 def look(number: int) -> dict[str, Any]:
@@ -160,12 +161,24 @@ def drawing(settings: Mapping[str, Any] | None = None) -> Iterator[None]:
         yield
 
 
+@contextmanager
+def at_width(inches: float) -> Iterator[None]:
+    """Give each ``new_figure`` in this block that width, in place of its width in a report."""
+    token = _forced_inches.set(inches)
+    try:
+        with drawing(PANEL | {"figure.figsize": (inches, PANEL["figure.figsize"][1])}):
+            yield
+    finally:
+        _forced_inches.reset(token)
+
+
 def new_figure(**options: Any) -> Figure:
     """Create a figure without pyplot, which would open a window and choose the backend of the user's program."""
     from matplotlib.backends.backend_agg import FigureCanvasAgg
     from matplotlib.figure import Figure
 
     figure = Figure(**options)
+    figure.set_figwidth(_forced_inches.get() or figure.get_figwidth())
     FigureCanvasAgg(figure)
     return displayable(figure)
 

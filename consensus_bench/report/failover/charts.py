@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.downtime_phases import downtime_by_phase
+from consensus_bench.report.common.downtime_phases import BY_PHASE, downtime_by_phase
 from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import median_trial, mixed_kinds, outage_measure, site_groups, worst_per_trial
@@ -152,12 +152,15 @@ def throughput_lanes(figure: Figure, run: FailoverResults, fault: str) -> None:
 
 def chart_caption(run: FailoverResults, name: str, fault: str) -> str:
     """Describe the chart ``name`` of one fault."""
+    _, measure = outage_measure(compared_trials(run, fault))
     shown = {
         "timeline": "Median throughput of the trials; their range is shaded.",
-        "outage": "A curve stays below 1 if some trials do not recover.",
-        "failover": "Each dot is one trial.",
+        "outage": f"Distribution of the {measure.lower()}; a curve stays below 1 if some trials do not recover.",
+        "failover": f"{measure} after the fault; each dot is one trial.",
+        "phases": "Distribution of the time to react to the fault.",
+        "downtime_by_phase": BY_PHASE,
     }
-    return f"{fault_title(run, fault)}. {shown[name]}"
+    return f"{shown[name]} {fault_title(run, fault)}."
 
 
 def timeline_caption(run: FailoverResults) -> str:

@@ -9,13 +9,18 @@ from typing import TYPE_CHECKING, Any, Literal
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.resolve import topology_of
+from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.page import MISSING, Section, Table, number
+from consensus_bench.report.common.style import figure_inches, new_figure
+from consensus_bench.report.common.whole_figures import WholeFigure
 
 if TYPE_CHECKING:
+    from matplotlib.figure import Figure
     from pandas import DataFrame
 
 
@@ -25,6 +30,7 @@ class _Row(msgspec.Struct):
     leader: str | None
     mean_ms: float
     worst_ms: float
+    per_site_ms: dict[str, float] = {}
 
 
 class _SavedNote(msgspec.Struct):
@@ -67,6 +73,24 @@ class PlanFolder(Folder):
 
     def _metric_notes(self) -> list[Note]:
         return [Note(each.fact, each.advice, each.kind) for each in self._saved.notes]
+
+    def whole_figures(self, **_options: str) -> dict[str, WholeFigure]:
+        caption = "The replicas of the best deployment, and each client site's latency from network delays."
+        return {"map": WholeFigure(self._map, caption)} if (self.folder / "map.svg").exists() else {}
+
+    def _map(self) -> Figure:
+        from consensus_bench.report.common.maps import world_map
+
+        scenario = load_scenario(self.folder / "plan.toml")
+        best = self._rows[0]
+        topology = topology_of(scenario).select(best.replicas, [*best.per_site_ms])
+        width, _ = figure_inches()
+        figure = new_figure(figsize=(width, 0.415 * width))
+        world_map(
+            figure.add_axes((0.005, 0.01, 0.99, 0.98)), topology, best.replicas, [*best.per_site_ms], best.leader,
+            best.per_site_ms, witnesses=scenario.witnesses, learners=scenario.learners, zoomed=True,
+        )  # fmt: skip
+        return figure
 
     def summary_section(self) -> Section:
         rows = [

@@ -112,7 +112,7 @@ def _ranking(
     return Section("answer", "", tables=[table], result=opening.advice if opening else "")
 
 
-@literal_text()
+@literal_text({})
 @phase("drawing the map")
 def draw_plan(topology: Topology, demand: Demand, deployment: Deployment, folder: Path) -> Path | None:
     """Draw the replicas and each client site's latency to ``map.png`` and ``map.svg``.
@@ -125,7 +125,7 @@ def draw_plan(topology: Topology, demand: Demand, deployment: Deployment, folder
     return folder / "map.png"
 
 
-@literal_text()
+@literal_text({})
 def plan_figure(topology: Topology, demand: Demand, deployment: Deployment) -> Figure | None:
     """Return the map of a deployment, or None if no site has coordinates."""
     from matplotlib.figure import Figure

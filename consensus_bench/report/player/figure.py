@@ -6,7 +6,8 @@ import textwrap
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.report.common.colours import COLOURS
-from consensus_bench.report.common.style import RC, literal_text
+from consensus_bench.report.common.formatting import NAMES, display_name
+from consensus_bench.report.common.style import RC, literal_text, new_figure
 from consensus_bench.report.player.scene import LEADER, Panel, Scene
 
 if TYPE_CHECKING:
@@ -17,19 +18,19 @@ _INK = "#1d2328"
 _FAINT = "#b9c1c8"
 _LEAD = "#e9dcc0"
 _MARKERS: Final = {"request": ("v", 7), "answer": ("^", 7), "commit": ("*", 11)}
+_LINE_INCHES: Final = 0.17
 _CHARACTER_INCHES: Final = 0.068
 
 
 def operations_figure(scene: Scene, width: float = 10.0) -> Figure:
     """Draw each panel's messages, with its critical path as a bar below them. ``width`` is in inches."""
-    from matplotlib.figure import Figure
-
     end = max(panel.path[-1].t1 for panel in scene.panels)
     start = min((step.t for panel in scene.panels for step in panel.steps), default=0)
     start = min(start, 0)  # a conflicting command may be older
     heights = [0.75 + 0.2 * len(panel.lanes) for panel in scene.panels]
+    names = {usual: display_name(protocol) for protocol, usual in NAMES.items()}
     with literal_text(RC):
-        figure = Figure(figsize=(width, 0.8 + sum(heights)), layout="constrained")
+        figure = new_figure(figsize=(width, 0.8 + sum(heights)), layout="constrained")
         grid = figure.subplots(len(heights), sharex=True, squeeze=False, height_ratios=heights)
         for axes, panel in zip(grid[:, 0], scene.panels, strict=True):
             axes.set_xlim(start - 0.01 * end, 1.02 * end)
@@ -37,10 +38,12 @@ def operations_figure(scene: Scene, width: float = 10.0) -> Figure:
             _draw_events(axes, panel)
             _draw_path(axes, panel, (width - 1.5) / (end - start) / _CHARACTER_INCHES)
             rival = f" Thin coloured arrows: {panel.rival[0]}." if panel.rival else ""
-            title = textwrap.fill(f"{panel.title}: {panel.result}. {panel.summary}{rival}", int(11.5 * width))
+            name = names.get(panel.title) or display_name(panel.title)
+            title = textwrap.fill(f"{name}: {panel.result}. {panel.summary}{rival}", int(13.2 * max(1, width - 1.3)))
+            figure.set_figheight(figure.get_figheight() + _LINE_INCHES * max(0, title.count("\n") - 1))
             axes.set_title(title, loc="left", fontsize=10, color=COLOURS[panel.tone - 1])
         axes.set_xlabel("time since the request (ms)")
-        figure.suptitle(scene.title, x=0.01, ha="left", fontweight="bold")
+        figure.suptitle(textwrap.fill(scene.title, int(9.5 * width) + 1), x=0.01, ha="left", fontweight="bold")
     return figure
 
 

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.metrics.intervals import Interval
 from consensus_bench.report.common.estimates import plus_minus
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.latex import WithMath, tabular
+from consensus_bench.report.common.formatting import display_name, joined
+from consensus_bench.report.common.latex import WithMath, tabular, write_caption, write_tex
+from consensus_bench.report.common.notes import as_notes, facts
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.style import save_for_paper
 from consensus_bench.report.frames import Frame
@@ -25,6 +26,20 @@ def latex(found: Curves, labels: Mapping[str, str]) -> str:
     """Render the curves as a LaTeX table, which needs the booktabs package."""
     caption = _heading(found, found.spec.y, labels)
     return tabular(_curves_table(found, labels), [f"{caption}: {found.estimate}", *found.notes])
+
+
+def plot_caption(found: Curves, labels: Mapping[str, str], notes: Iterable[str]) -> str:
+    """Say what the figure and the table show, followed by the facts of the study's ``notes`` and of their own."""
+    spec = found.spec
+    x = found.across.spec.y if found.across else spec.x
+    selected = [f"{key} = {value_text(value)}" for key, value in spec.where.items()]
+    selected += [f"the clients at {spec.site}"] if spec.site else []
+    where = f", for {joined(selected)}" if selected else ""
+    shown = f"Shown is {_heading(found, spec.y, labels)}, by {_heading(found, x, labels)}{where}: {found.estimate}"
+
+    stated = [note.fact for note in as_notes(notes)]
+    own = [note.fact.removesuffix(".") for note in as_notes(found.notes) if note.fact not in stated]
+    return facts([shown, *stated, f"Note: {'; '.join(own)}" if own else ""])
 
 
 def _curves_table(found: Curves, labels: Mapping[str, str]) -> Table:
@@ -122,12 +137,16 @@ def write(found: Curves, path: Path, labels: Mapping[str, str], width: float, fo
     return write_plot(found, path, labels, width, font_size)[:-1]
 
 
-def write_plot(found: Curves, path: Path, labels: Mapping[str, str], width: float, font_size: float) -> list[Path]:
-    """Write ``path`` with the extensions .pdf, .svg, .png, .tex and .csv, and return these paths."""
+def write_plot(
+    found: Curves, path: Path, labels: Mapping[str, str], width: float, font_size: float, caption: str = ""
+) -> list[Path]:
+    """Write ``path`` with the extensions .pdf, .svg, .png, .tex and .csv, which it returns, and any ``caption``."""
     figure = found.figure(width, font_size, labels)
     with writing(path.parent) as stage:
         images = save_for_paper(figure, stage / path.name)
-        (stage / f"{path.name}.tex").write_text(latex(found, labels), encoding="utf-8")
+        write_tex(stage / f"{path.name}.tex", latex(found, labels))
+        if caption:
+            write_caption(stage, path.name, caption, labels)
         _write_csv(found, stage / f"{path.name}.csv")
     return [
         path.with_name(name) for name in (*(image.name for image in images), f"{path.name}.tex", f"{path.name}.csv")

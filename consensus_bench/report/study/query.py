@@ -33,6 +33,7 @@ from consensus_bench.report.common.caveats import (
 )
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, joined, percent, under_each
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.frames import Frame, Series, records
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
 from consensus_bench.report.study.measures import Measure
@@ -250,7 +251,7 @@ def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence
     notes = coordinated_omission(manifest.settings) if "metric" in frame else []
     short = frame.loc[frame[spec.y].eq(math.inf) & short_runs(frame, manifest), spec.x].unique()
     if len(short):
-        notes.append(f"{TOO_SHORT} at {spec.x} = {joined(map(value_text, short))}: increase the duration")
+        notes.append(Note(f"{TOO_SHORT} at {spec.x} = {joined(map(value_text, short))}", "increase the duration"))
     if "metric" in frame and "injected_faults" not in frame:
         spec = with_saturated(spec, values, {*short})
     return Curves.of(spec, values, base, outages, [*notes, *_doubts(frame, spec)])

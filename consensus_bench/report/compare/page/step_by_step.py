@@ -5,7 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from consensus_bench.report.common.page import Section
-from consensus_bench.report.common.style import drawing, save
+from consensus_bench.report.common.style import drawing, figure_inches, save
+from consensus_bench.report.common.whole_figures import WholeFigure
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.player.figure import operations_figure
 from consensus_bench.report.player.page import player, player_script
@@ -13,6 +14,7 @@ from consensus_bench.report.player.stored import LIVE, read_scenes
 
 _KEY = "why"
 _FIGURE = "critical_path"
+_CAPTION = "The messages of one operation, and its critical path."
 
 
 def step_by_step(run: ComparisonFolder) -> Section:
@@ -41,7 +43,7 @@ def _fill(section: Section, run: ComparisonFolder) -> None:
         if stored.scenes:
             section.player = player(stored.scenes)
             section.script = player_script()
-            section.stills = [(_FIGURE, "The messages of one operation, and its critical path.")]
+            section.stills = [(_FIGURE, _CAPTION)]
             section.notes.append(
                 "The critical path is the chain of messages and waits that ends in the response. Its parts add up to "
                 "the latency. The command 'consensus-bench view' shows other sites, percentiles and time windows."
@@ -50,11 +52,14 @@ def _fill(section: Section, run: ComparisonFolder) -> None:
 
 def draw_critical_path(run: ComparisonFolder, folder: Path) -> dict[str, str]:
     """Save the first side-by-side scene as a figure, if there is one, and return its SVG by name."""
+    with drawing():
+        return {name: save(each.draw(), folder, name) for name, each in critical_path_figure(run).items()}
+
+
+def critical_path_figure(run: ComparisonFolder) -> dict[str, WholeFigure]:
+    """Return the figure of the first side-by-side scene by its name, if there is one."""
     stored = read_scenes(run.folder)
-    if stored is None:
+    scene = next((each for each in stored.scenes if each.compact), None) if stored else None
+    if scene is None:
         return {}
-    for scene in stored.scenes:
-        if scene.compact:
-            with drawing():
-                return {_FIGURE: save(operations_figure(scene), folder, _FIGURE)}
-    return {}
+    return {_FIGURE: WholeFigure(lambda: operations_figure(scene, figure_inches()[0]), _CAPTION)}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import textwrap
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -11,6 +12,7 @@ from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.faults import shade
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.style import PANEL, drawing, figure_inches, legend_above, new_figure, save
+from consensus_bench.report.common.whole_figures import WholeFigure
 from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
@@ -25,8 +27,15 @@ events."""
 def draw_metrics(run: ComparisonFolder, folder: Path) -> dict[str, str]:
     """Save the charts of ``metrics_section`` in ``folder`` and return their SVG by name."""
     with drawing(PANEL):
-        named = {f"metric-{number}": series for number, series in enumerate(charted_series(run), 1)}
-        return {name: save(_figure(run, [series]), folder, name) for name, series in named.items()}
+        return {name: save(each.draw(), folder, name) for name, each in metric_figures(run).items()}
+
+
+def metric_figures(run: ComparisonFolder) -> dict[str, WholeFigure]:
+    """Return a figure for each of the ``charted_series``, by name."""
+    return {
+        f"metric-{number}": WholeFigure(partial(_figure, run, [(metric, site)]), f"The metric {metric} over time.")
+        for number, (metric, site) in enumerate(charted_series(run), 1)
+    }
 
 
 def metrics_figure(run: ComparisonFolder) -> Figure:

@@ -1,0 +1,28 @@
+"""The figures of a report that lay themselves out, such as a map, and so cannot be drawn on given axes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
+DESIGNED_POINTS: Final = 9
+"""The font size for which their layout is made."""
+
+
+class WholeFigure(NamedTuple):
+    """A function that draws the figure, and its caption."""
+
+    draw: Callable[[], Figure]
+    caption: str
+
+
+def magnify(figure: Figure, factor: float) -> None:
+    """Scale a finished figure together with its text, so that the text still fits."""
+    from matplotlib.text import Text
+
+    figure.set_size_inches(factor * figure.get_figwidth(), factor * figure.get_figheight())
+    for text in {*figure.findobj(Text)}:
+        text.set_fontsize(factor * float(text.get_fontsize()))
