@@ -232,7 +232,12 @@ def served(times_s):
 
 def parts_at(ms):
     ends = np.array([200, 100, 240, 140]) + ms
-    return stacked(network_minimum=ends - 7, queueing_and_disk=ends - 6, slow_path=ends - 4, dependency_wait=ends)
+    conflicts = {"conflicts: slow path": ends - 4, "conflicts: dependency wait": ends}
+    return stacked(quorum_and_trip_to_leader=ends - 7, other_waits=ends - 6, **conflicts)
+
+
+def by_cause(distance, other_waits, conflicts):
+    return stacked(quorum_and_trip_to_leader=distance, other_waits=other_waits, conflicts=conflicts)
 
 
 MEDIANS = {"Raft": [[2900, 8400], [216, 316]], "EPaxos": [[4700, 13_500], [116, 216]]}
@@ -265,11 +270,11 @@ CASES = BY_LOAD | {
     ),
     "causes": (
         "mean response time, ms",
-        stacked(distance=[193, 89, 201, 91], other_waits=[213, 109, 221, 111], conflicts=[213, 113, 221, 321]),
+        by_cause(distance=[193, 89, 201, 91], other_waits=[213, 109, 221, 111], conflicts=[213, 113, 221, 321]),
     ),
     "causes_tail": (
         "p99 response time, ms",
-        stacked(distance=[246, 116, 261, 111], other_waits=[266, 136, 281, 131], conflicts=[266, 166, 281, 381]),
+        by_cause(distance=[246, 116, 261, 111], other_waits=[266, 136, 281, 131], conflicts=[266, 166, 281, 381]),
     ),
     "breakdown": ("p50 response time, ms", parts_at(0)),
     "breakdown_p99": ("p99 response time, ms", parts_at(50)),
@@ -279,6 +284,10 @@ CASES = BY_LOAD | {
     "contended_key": ("response time, ms | CDF", cdf([30, 70], [0.75, 1])),
     "searches": ("throughput, ops/s", {"Raft": [10e3, 15e3, 40e3, 50e3], "EPaxos": [16e3, 24e3, 64e3, 80e3]}),
     "cpu": ("CPU time per operation, µs", {"Raft": [80, 240], "EPaxos": [50, 150]}),
+    "cpu_by_options": (
+        "CPU time per operation, µs",
+        {"Raft": [80, 80 / 1.5, 20, 16], "EPaxos": [50, 50 / 1.5, 12.5, 10]},
+    ),
     "messages": ("messages per committed command", {"Raft": [8, 10], "EPaxos": [3, 5]}),
     "utilization": ("CPU utilization, %", {"Raft": [20, 24], "EPaxos": [10, 14]}),
     "latency_by_load": ("throughput, ops/s | response time, ms: p50 and p99", MEDIANS | {"p99": ALL_TAILS}),

@@ -10,8 +10,8 @@ from consensus_bench.report.common.contention import hot_write_share, quorum_rou
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.winners.decision import Decision
 
-_STALLING_WRITES: Final = 20
-"""The writes to one key per quorum round trip at which the published order stalls: 180/s at the default sites."""
+_STALLING_WRITES: Final = 15
+"""The writes to one key per quorum round trip from which the published order stalls: 140/s at the default sites."""
 _REGION_MS: Final = 3
 """A quorum that is this near is within one region, where no such limit was found."""
 

@@ -56,8 +56,8 @@ def test_a_trace_has_the_share_of_its_stored_writes_to_a_shared_key():
     assert hot_write_share(run) == 0.2
 
 
-def test_the_line_needs_twenty_writes_to_the_key_per_round_trip():
-    assert [is_stated(run_with(), ops) for ops in (7000, 7300)] == [False, True]  # 2 % of them, in 140 ms
+def test_the_line_needs_fifteen_writes_to_the_key_per_round_trip():
+    assert [is_stated(run_with(), ops) for ops in (5300, 5400)] == [False, True]  # 2 % of them, in 140 ms
 
 
 def test_the_line_needs_a_lead_a_hot_key_and_several_regions():

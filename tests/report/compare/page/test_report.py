@@ -52,7 +52,16 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_section_order(written: Path) -> None:
     titles = re.findall("<h2>([^<]*)</h2>", (written / "report.html").read_text())
-    assert titles == ["Scorecard", "Step by step", "Latency", "Throughput", "Verification", "Configuration"]
+    assert titles == ["Scorecard", "Sites", "Step by step", "Latency", "Throughput", "Verification", "Configuration"]
+
+
+@pytest.mark.slow
+def test_a_chart_that_is_not_on_the_page_has_its_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    skip_rendering(monkeypatch)
+    write_report(run_folder.write(tmp_path, protocols=("raft",)))
+    page = (tmp_path / "report.md").read_text()
+    absent = {file.stem for file in tmp_path.glob("figures/*.png") if f"figures/{file.name}" not in page}
+    assert absent == {"breakdown", "latency_by_load", "messages", "utilization"}
 
 
 def test_the_report_matches_the_summary(written: Path) -> None:

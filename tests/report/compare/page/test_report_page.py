@@ -50,7 +50,7 @@ def test_a_card_of_many_protocols_has_a_row_for_each(tmp_path):
 @pytest.mark.slow
 def test_sections_hide_their_tables_and_do_not_repeat_the_scorecard(tmp_path):
     parts = sections(load(run_folder.write(tmp_path)))
-    assert [part.key for part in parts if not part.collapsed] == ["answer", "why", "sites", "load"]
+    assert [part.key for part in parts if not part.collapsed] == ["answer", "by-site", "why", "sites", "load"]
     names = [name for part in parts for name in part.figure_names]
     assert len(names) == len(set(names))
     assert all(table.collapsed and not table.footnote for part in parts for table in part.tables)

@@ -115,8 +115,9 @@ def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
     assert mentions(speedup_summary(load(folder)), "paxos", "Raft", NOT_SIGNIFICANT)
     pairs, percentiles = differences(load(folder)).tables
     assert pairs.rows[0][-1] == NOT_SIGNIFICANT
-    assert all("±" in cell for cell in percentiles.rows[0][1:4])
-    assert percentiles.rows[0][-1] == ""  # too few operations per run for p99.9
+    assert pairs.rows[0][1] == "0.0"
+    assert all("±" in cell for cell in percentiles.rows[0][1:])
+    assert percentiles.columns[-1] == "p99"  # too few operations per run for p99.9
     assert speedup_summary(load(run_folder.write(tmp_path / "one", seeds=1))) == ""
 
 

@@ -90,7 +90,7 @@ def test_a_workload_has_one_mean(tmp_path, rate):
     axes = drawn(charts.conflict, tmp_path)
     assert (points(axes, "Raft"), points(axes, "EPaxos")) == ([[2, raft], [50, raft]], [[2, epaxos], [50, 140]])
     [table] = _conflict(load(tmp_path)).tables
-    assert [row[table.columns.index("execute mean ms")] for row in table.rows] == [
+    assert [row[table.columns.index("response time, mean ms")] for row in table.rows] == [
         f"{raft:.1f}",
         f"{epaxos:.1f}",
         "140.0",

@@ -113,7 +113,7 @@ def test_the_chart_and_the_table_have_the_parts(with_causes):
     draw_causes(axes := Figure().add_subplot(), with_causes)
     ends = {lines.get_label(): lines.get_segments()[1][1][0] for lines in axes.collections}
     total = overall(with_causes)["mean_ms"]["epaxos"]
-    assert ends == pytest.approx({"distance": 60, "other waits": 62, "conflicts": total})
+    assert ends == pytest.approx({"network and trip to leader": 60, "other waits": 62, "conflicts": total})
     [table] = causes_section(with_causes).tables
     assert table.rows[1][1:] == ["epaxos", f"{total:.1f}", "60.0", "2.0", f"{total - 62:.1f}", "33"]
 

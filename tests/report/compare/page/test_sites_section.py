@@ -1,0 +1,44 @@
+"""The tables by site have each site's own values. known_runs.py explains them."""
+
+import math
+
+import known_runs as known
+import pytest
+from known_runs import EU, US, change
+
+from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.compare.page.sites_section import sites_section
+from consensus_bench.report.memo import remembering
+
+
+@remembering()
+def test_each_site_has_its_mean_its_tail_and_its_round_trips(tmp_path):
+    topology = {"rtt_ms": {"sites": [US, EU], "matrix": [[0, 60], [80, 0]]}}
+    times, trips = sites_section(known.write(tmp_path, [known.summary], topology=topology)).headline
+    assert times.columns[1:] == ["Raft", "EPaxos"]
+    assert times.rows == [[US, "203 / 250", "103 / 150"], [EU, "243 / 290", "143 / 190"]]
+    assert trips.rows == [[US, "", "70"], [EU, "70", ""]]
+    assert not times.best and not times.footnote
+
+
+@pytest.mark.parametrize(
+    ("seed", "values", "row"),
+    [
+        ("1", {"p99_ms": 400, "sites_p99_ms": 400}, [EU, "243 / 290", "143 / ~190"]),
+        ("ALL", {"count": 999}, [f"{EU} (p90)", "243 / 260", "143 / 160"]),
+        ("ALL", {"count": 9}, [f"{EU} (mean)", "243", "143"]),
+        ("ALL", {"count": 0, "mean_ms": math.nan}, [EU, "243 / 290", "n/a"]),
+        ("ALL", {"mean_ms": math.inf}, [EU, "243 / 290", "unbounded"]),
+        ("ALL", {"in_time_share": 0.5}, [EU, "243 / 290", "143 / 190 (50.0% within 1 s)"]),
+    ],
+)
+def test_a_doubtful_value_changes_only_its_own_site(tmp_path, seed, values, row):
+    run = known.write(tmp_path, [known.summary])
+    change(run.summary, f"protocol == 'epaxos' and site == '{EU}' and seed == '{seed}'", **values)
+    with remembering():
+        assert sites_section(run).headline[0].rows == [[US, "203 / 250", "103 / 150"], row]
+
+
+def test_a_region_outside_the_scenario_has_its_city(tmp_path):
+    others = ["ca-west-1", "dc1"]
+    assert [*map(Places(known.write(tmp_path, [known.summary]).recorded, others).city, others)] == ["Calgary", "dc1"]

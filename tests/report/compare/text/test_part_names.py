@@ -1,0 +1,53 @@
+"""A part of the latency is named only for what it is known to be, and exported under its released name."""
+
+import known_runs as known
+import pandas as pd
+import pytest
+from matplotlib.figure import Figure
+
+from consensus_bench.report.common.chart_data import chart_data
+from consensus_bench.report.compare.plots.figures import CHARTS
+from consensus_bench.report.compare.text.part_names import part_names, phase_names
+from consensus_bench.report.memo import remembering
+
+
+@pytest.mark.parametrize(
+    ("changes", "name"),
+    [
+        ({}, "quorum and trip to leader"),
+        ({"workload": {"reads": 0.5}}, "network and trip to leader"),
+        ({"leaders": {"raft": None}, "leaderless": ["raft", "epaxos"]}, "network"),
+    ],
+)
+def test_the_propagation_delay(tmp_path, changes, name):
+    assert part_names(known.write(tmp_path, [known.summary], **changes))["distance_ms"] == name
+
+
+@pytest.mark.parametrize(
+    ("waiting", "sources", "is_conflict"),
+    [("epaxos", [known.causes], True), ("epaxos", [], False), ("raft", [known.causes], False)],
+)
+def test_a_wait_is_blamed_on_conflicts_only_if_nothing_else_can_cause_it(tmp_path, waiting, sources, is_conflict):
+    run = known.write(tmp_path, [known.summary, *sources])
+    run.breakdown = pd.DataFrame([{"protocol": waiting, "total_ms": 100, "slow_path_ms": 0, "dependencies_ms": 30}])
+    assert phase_names(run)["dependencies_ms"].startswith("conflicts") == is_conflict
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("chart", "column", "names"),
+    [
+        ("causes", "line", {"distance", "other waits", "conflicts"}),
+        ("breakdown", "line", {"network minimum", "queueing and disk", "slow path", "dependency wait"}),
+        (
+            "searches",
+            "row",
+            {"unbatched", "thrifty (one quorum only)", "batched, sent to the leader", "batched and thrifty"},
+        ),
+    ],
+)
+def test_the_exported_rows_have_their_released_names(tmp_path, chart, column, names):
+    figure = Figure()
+    with remembering():
+        CHARTS[chart].draw(figure.subplots(), known.write(tmp_path))
+    assert {*chart_data(figure)[column]} == names
