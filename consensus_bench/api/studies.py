@@ -86,7 +86,8 @@ class Plot(Curves):
     def caption(self) -> str:
         """What the figure and the table show, with the study's conditions and warnings. ``out`` gets it as LaTeX."""
         with renamed(self.labels or {}):
-            return plot_caption(self, self.labels or {}, StudyReport(self._folder).notes)
+            run = StudyReport(self._folder)
+            return plot_caption(self, self.labels or {}, [*run.setup_lines(), *run.notes])
 
     @property
     def points(self) -> DataFrame:

@@ -15,7 +15,7 @@ from consensus_bench.contract.output import check_output, writing
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.formatting import filled, renamed
 from consensus_bench.report.common.latex import WithMath, needs_both_columns, tabular, write_caption, write_tex
-from consensus_bench.report.common.notes import Note, facts
+from consensus_bench.report.common.notes import facts
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.row_chart import chart_inches
 from consensus_bench.report.common.style import (
@@ -230,7 +230,9 @@ def _chart(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) 
     return RunChart(displayable(figure), caption, chart_data(figure))
 
 
-def _chart_notes(run: Folder, name: str, fault: str) -> list[Note]:
+def _chart_notes(run: Folder, name: str, fault: str) -> list[str]:
+    if isinstance(run, StudyReport):  # it has no main table to state the setup
+        return [*run.setup_lines(), *run.notes]
     metrics = [_METRICS.get(name, "latency")] if isinstance(run, ComparisonRun) else []
     return [note for note in run.notes if note.concerns(*metrics, fault=fault)]
 

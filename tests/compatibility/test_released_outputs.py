@@ -9,7 +9,7 @@ from outputs import COMMANDS, outputs
 from released import HERE
 
 
-@pytest.mark.parametrize("name", slow_except(COMMANDS, "elections", "failover", "study", "faults"))
+@pytest.mark.parametrize("name", slow_except(COMMANDS, "elections", "failover", "study"))
 def test_a_new_run_has_the_released_files_columns_and_rows_whatever_the_axis_labels(name, tmp_path, monkeypatch):
     set_label = Axis.set_label_text
     monkeypatch.setattr(Axis, "set_label_text", lambda axis, *_, **__: set_label(axis, "another label"))

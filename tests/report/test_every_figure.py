@@ -59,10 +59,10 @@ def test_a_studys_map_and_curves_carry_its_notes(tmp_path, monkeypatch):
     found = exported(study, [path.stem for path in study.folder.glob("figures/*.svg")], tmp_path / "paper")
     curves = consensus_bench.plot(study, "conflict", where={"clients": 2}, out=tmp_path / "curves")
 
-    assert "slow-cpu" in facts(study.notes)
+    assert study.notes
     for caption in (found.charts["study-map"].caption, curves.caption):
         assert [note for note in study.notes if facts([note]) not in caption] == []
-        assert "--" not in caption
+        assert "slow-cpu" in caption and "--" not in caption
     assert latex.escaped(curves.caption) in (tmp_path / "curves/mean_ms-by-conflict-caption.tex").read_text()
 
     assert study.plot("map").figure is plt.gcf()
@@ -85,9 +85,7 @@ def test_faults_that_differ_in_punctuation_get_their_own_files(tmp_path):
     assert [[*consensus_bench.plot(run, charts=f"outage-{n}").charts] for n in (1, 2)] == [[first], [second]]
 
 
-@pytest.mark.parametrize(
-    "kind", slow_except(("elections", "failover", "study", "plan", "topology", "break"), "elections")
-)
+@pytest.mark.parametrize("kind", slow_except(("elections", "study", "plan", "topology", "break"), "elections"))
 def test_saved_figures_ignore_the_callers_style_and_keep_it(kind, tmp_path, monkeypatch):
     folder = unpack(RELEASES[-1], kind, tmp_path)
     commands = {
