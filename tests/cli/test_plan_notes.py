@@ -17,6 +17,7 @@ from consensus_bench.inputs.notices import warn_once
 from consensus_bench.report.placement.folder import PlanFolder
 
 PINGS = "source,destination,rtt_ms\na,b,60\na,c,80\nb,c,90\nb,lonely,10\n"
+SCRAPE = "".join(f'etcd_disk_wal_fsync_duration_seconds_bucket{{le="{le}"}} 500\n' for le in (0.004, 1.024, "+Inf"))
 PLAN = "--topology pings.csv --users a=3,c --replicas 3 --jobs 1 --out out"
 
 
@@ -32,6 +33,7 @@ def planned(tmp_path, monkeypatch, caplog):
     for count in ("system_downtime._TRIALS", "simulate.CRASHES", "failure_trials._ELECTION_TRIALS"):
         monkeypatch.setattr(f"consensus_bench.experiments.placement.{count}", 2)
     Path("pings.csv").write_text(PINGS)
+    Path("metrics.txt").write_text(SCRAPE)
     warn_once.cache_clear()
     results = []
     run_plan = planning.run_plan
@@ -53,6 +55,7 @@ def planned(tmp_path, monkeypatch, caplog):
     [
         ("--no-proof --system etcd --read-percent 50 --read-by lease", ["no lease"], ["index reads", "rotates"]),
         ("--no-proof --system consul --route direct --details", ["90 ms"], ["agents", "directly"]),
+        ("--no-proof --system etcd --profile metrics.txt", ["[7d:10m]", "uptime"], ["rotates"]),
         ("--no-proof --system cockroachdb", [], ["no preset"]),
         ("--no-proof --read-percent 50 --read-by local", [], ["stale", "EPaxos", "minimums"]),
         pytest.param("--system vault --rate 20", ["90 ms", "No price"], ["3.0 s", "activate"], marks=pytest.mark.slow),

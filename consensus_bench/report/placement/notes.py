@@ -9,6 +9,7 @@ from typing import Final
 
 from consensus_bench.experiments.placement.results import Plan
 from consensus_bench.report.common.notes import Note, as_notes, notes_among
+from consensus_bench.report.common.page import Section
 from consensus_bench.report.placement.answer import ranking_notes
 from consensus_bench.report.placement.system import settings_notes, system_sections
 
@@ -17,7 +18,7 @@ MAX_LISTED_SITES: Final = 10
 
 def plan_notes(plan: Plan) -> list[Note]:
     """Return each note once, in the terminal's order."""
-    in_sections = [line for section in system_sections(plan) for line in (section.result, *section.text)]
+    in_sections = [line for section in system_sections(plan) for line in (_result(section), *section.text)]
     found = [
         *(Note("", warning) for warning in plan.input_warnings),  # they concern flags and files
         *search_warnings(plan),
@@ -26,6 +27,14 @@ def plan_notes(plan: Plan) -> list[Note]:
         *notes_among(in_sections),
     ]
     return [*dict.fromkeys(found)]
+
+
+def _result(section: Section) -> str:
+    """A section's result introduces its commands, so they belong to its advice."""
+    result = section.result
+    if not isinstance(result, Note):
+        return result
+    return Note(result.fact, "\n".join([result.advice, *section.commands]), result.kind)
 
 
 def search_warnings(plan: Plan) -> list[Note]:
