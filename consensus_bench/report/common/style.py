@@ -88,14 +88,14 @@ def small_points() -> float:
     return max(0.833 * size, min(size, _LEGIBLE_POINTS))
 
 
-def mark_saturated(axes: Any, top: float) -> None:
+def mark_saturated(axes: Any, top: float, label: str = "saturated") -> None:
     """Draw the level ``top``, at which load curves show an unbounded latency."""
     from matplotlib.ticker import MaxNLocator
 
     ticks = MaxNLocator(5, steps=[1, 2, 2.5, 5, 10]).tick_values(0, top)
     axes.set_yticks([tick for tick in ticks if tick < 0.93 * top])  # the level has no value
     axes.axhline(top, color=BOUND, lw=0.6, ls=":", zorder=1, label="_guide")
-    axes.annotate("saturated", (0, top), (3, 4), axes.get_yaxis_transform(), "offset points", size=small_points())
+    axes.annotate(label, (0, top), (3, 4), axes.get_yaxis_transform(), "offset points", size=small_points())
     axes.set_ylim(0, 1.12 * top)
 
 

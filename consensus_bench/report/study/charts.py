@@ -64,7 +64,7 @@ def draw_along(study: StudyValues, measure: Measure, x: str, axes: Any) -> None:
 
 
 def _spec(study: StudyValues, measure: Measure, x: str, lines: dict[Line, Points]) -> PlotSpec:
-    spec = PlotSpec(x, measure.column)
+    spec = PlotSpec(x, measure.column, names=study.axis_names)
     if measure.section != "Latency" or "injected_faults" in study.results or x not in study.keys:
         return spec
     return with_saturated(spec, lines, {point[study.keys.index(x)] for point in study.too_short(measure)})

@@ -51,7 +51,7 @@ AVERAGED: Final = "mean_ms"
 _LEAST_CONFIRMED_GAP: Final = 0.01
 """This is below ``TIE``, because a grid that was refined around a crossover has only small gaps."""
 _NAME_CHARACTERS: Final = 22
-_UNJOINED: Final = {"ls": ""}
+_UNJOINED: Final = {"ls": "", "clip_on": False}
 """Names have no distances, so a line between them would show a slope that was not measured."""
 _NAMES: Final = {
     "mean_ms": "mean response time", "p50_ms": "median response time", "p90_ms": "p90 response time",
@@ -61,7 +61,7 @@ _NAMES: Final = {
     "heartbeat_ms": "heartbeat interval, ms", "profile.fsync_ms": "fsync time, ms", "batch_size": "batch size",
     "read_percent": "reads, %", "zipf_constant": "Zipfian constant", "fault.delay_ms": "added delay, ms",
     "fault.duration_ms": "duration of the fault, ms", "fault.factor": "slowdown factor",
-    "fault.rate": "probability per packet or message", "messages_per_commit": "messages per operation",
+    "fault.rate": "probability of the fault", "messages_per_commit": "messages per operation",
     "leader_messages_per_commit": "messages per operation,\nbusiest replica",
     "throughput_ops": "achieved throughput", "unavailable_ms": "downtime", "leader_changes": "leader changes",
     "clients": "clients per site", "conflict": "operations on the hot key, %", "rate": "offered load, ops/s",
@@ -84,7 +84,7 @@ class PlotSpec(msgspec.Struct, frozen=True):
     baseline protocol: the other protocols' values are divided by its value for the same seed.
     ``qualifiers`` says how a column combines the sites, where that is not as in the reports. ``scores`` has the measure
     behind each name that stands for a column of ``scores``. ``saturated`` lists each line and x at which the latency is
-    unbounded because of the load. In a study ``of_elections``, the times are election times.
+    unbounded, and drawn at the level ``top_label``. ``names`` replaces the usual words for a column.
     """
 
     x: str
@@ -97,7 +97,8 @@ class PlotSpec(msgspec.Struct, frozen=True):
     qualifiers: Mapping[str, str] = {}
     scores: Mapping[str, Measure] = {}
     saturated: frozenset[tuple[Line, Any]] = frozenset()
-    of_elections: bool = False
+    names: Mapping[str, str] = {}
+    top_label: str = "saturated"
 
     @property
     def column(self) -> str:
@@ -116,10 +117,8 @@ class PlotSpec(msgspec.Struct, frozen=True):
         score = self.scores.get(name)
         kind, column = split_kind(score.column if score else name)
         plain = WEIGHTED.get(column, column)
-        text = _NAMES.get(plain, name)
-        if self.of_elections:
-            text = text.replace("response time", "election time")
-        elif plain in _NAMES and (score.metric if score else self.metric) == "commit":
+        text = self.names.get(plain) or _NAMES.get(plain, name)
+        if plain in _NAMES and (score.metric if score else self.metric) == "commit":
             text = text.replace("response time", f"{kind} commit latency".strip())
         elif plain in _NAMES and kind:
             text = text.replace("response time", f"response time of {kind}s")
@@ -370,7 +369,7 @@ class Curves(NamedTuple):
         styles = _styles([self.line(name) for name in self.values])
         places = self.across.intervals() if self.across else {}
         values = [] if self.across else [*dict.fromkeys(x for points in self.values.values() for x in points)]
-        names = {x: _wrapped(setting_text(x), _NAME_CHARACTERS) for x in values if not is_number(x)}
+        names = {x: _tick_name(x) for x in values if not is_number(x)}
         axes.xaxis.update_units([*names.values()])
         for line, points in self.intervals().items():
             finite = {x: value for x, value in points.items() if math.isfinite(value.mean)}
@@ -402,6 +401,8 @@ class Curves(NamedTuple):
             format_names(axes, len(names))
         elif values:
             format_numbers(axes, values)
+        if axes.get_xscale() == "log" and x_name not in labels:
+            axes.set_xlabel(f"{axes.get_xlabel()} (log scale)")
 
     def _draw_saturated(self, axes: Any, styles: Mapping[Line, Mapping[str, Any]]) -> None:
         """Continue each line thinly to a marker at the top, for each load that saturates it."""
@@ -415,7 +416,7 @@ class Curves(NamedTuple):
             loads += [x for x in points if (line, x) in self.spec.saturated]
             xs = [places[name][x].mean for x in loads] if self.across else loads
             axes.plot(xs, [min(points[x].mean, top) for x in loads], label="_guide", **{**styles[line], "lw": 0.7})
-        mark_saturated(axes, top)
+        mark_saturated(axes, top, self.spec.top_label)
         axes.autoscale(axis="x")
         if self.across:
             axes.set_xlim(left=0)
@@ -438,6 +439,12 @@ def _styles(lines: Sequence[Line]) -> dict[Line, dict[str, Any]]:
             look = Looks(protocols).curve(line.protocol, 3.5)
         styles[line] = look | {"ls": DASHES[number % len(DASHES)]}
     return styles
+
+
+def _tick_name(value: str | bool) -> str:
+    """Write a range of timeouts with a dash, because "150,300" reads as one number."""
+    text = re.sub(r"^([\d.]+), ?([\d.]+)$", "\\1\N{EN DASH}\\2", setting_text(value))
+    return _wrapped(text, _NAME_CHARACTERS)
 
 
 def _wrapped(name: str, width: int) -> str:
@@ -488,4 +495,4 @@ def _line_called(name: str) -> Line:
 
 def value_text(value: Any) -> str:
     """Format a setting so that equal numbers, such as 1 and "1.0", give the same text."""
-    return f"{float(value):g}" if re.fullmatch(r"-?\d+(\.\d+)?", str(value)) else str(value)
+    return f"{float(value):.9g}" if re.fullmatch(r"-?\d+(\.\d+)?", str(value)) else str(value)

@@ -16,6 +16,7 @@ from consensus_bench.report.common.presets import saturated_without, searched_wi
 from consensus_bench.report.common.trials import SATURATES
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, responds_early
 from consensus_bench.report.study.ranking import conditions
+from consensus_bench.report.study.runs import StudyRuns
 from consensus_bench.report.study.values import StudyValues
 from consensus_bench.report.winners.decision import Reason
 from consensus_bench.topology.matrix import split_zone
@@ -50,7 +51,7 @@ def unranked_notes(study: StudyValues) -> Iterator[str]:
             yield from (responds_early(name, where) for name in names)
 
 
-def moving_clients(study: StudyValues) -> Iterator[Note]:
+def moving_clients(study: StudyRuns) -> Iterator[Note]:
     """Warn if the combinations have clients at different sites, although the user chose none."""
     varied = {setting.key for setting in map(Scenario.setting, study.varied) if setting}
     if study.kind == "elections" or "client_sites" in varied or study.recorded.settings.get("client_sites"):

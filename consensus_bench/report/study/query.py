@@ -36,7 +36,9 @@ from consensus_bench.report.common.formatting import display_name, joined, perce
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.frames import Frame, Series, records
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
+from consensus_bench.report.study.extents import is_number
 from consensus_bench.report.study.measures import Measure
+from consensus_bench.report.study.notes import moving_clients
 from consensus_bench.report.study.results_table import TOO_FAST_SHARE as TOO_FAST_SHARE
 from consensus_bench.report.study.results_table import axes_among as axes_among
 from consensus_bench.report.study.results_table import short_runs as short_runs
@@ -89,7 +91,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         frame = _with_site_values(frame)
     scores = {_plotted_name(study, name): each for name, each in study.scored.items()}
     derived = {name: scores[name] for name in (spec.x, spec.y) if name in scores and name not in frame}
-    spec = replace(spec, scores=derived, of_elections=study.kind == "elections")
+    spec = replace(spec, scores=derived, names=study.axis_names)
     frame = frame.assign(**{name: _score(study, frame, each, spec.site) for name, each in spec.scores.items()})
     _validate(frame, keys, spec, [*scores])
     if "metric" in frame:
@@ -110,11 +112,11 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     else:
         found = _against_metric(folder, manifest, frame, keys, spec)
 
-    notes = [*found.notes, *(each.note for each in departures.values())]
+    notes = [*found.notes, *(each.note for each in departures.values()), *(() if spec.site else moving_clients(study))]
     renamed = [name for name in columns if name in study.scored and f"site_{name}" in scores]
     notes += [f"the column {name} of scores is site_{name} here" for name in renamed]
     if saturated := _saturated_places(found):
-        notes.append(f"saturated, and drawn at the top: {'; '.join(saturated)}")
+        notes.append(f"{found.spec.top_label}, and drawn at the top: {'; '.join(saturated)}")
     if omitted := _omitted(found, found.across or found):
         notes.append(f"not drawn, because a value is unbounded or missing: {'; '.join(omitted)}")
     return found._replace(notes=tuple(dict.fromkeys(notes)))
@@ -258,11 +260,11 @@ def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence
 
 
 def with_saturated(spec: PlotSpec, lines: Mapping[Line, Points], too_short: Collection[Any]) -> PlotSpec:
-    """Record the loads at which a latency is unbounded, except those whose runs were ``too_short`` to tell."""
+    """Record the numbers at which a latency is unbounded, except those whose runs were ``too_short`` to tell."""
     if spec.x not in LOAD_SETTINGS:
-        return spec
+        spec = replace(spec, top_label="unbounded")
     unbounded = [(line, x) for line, points in lines.items() for x, runs in points.items() if math.inf in runs.values()]
-    return replace(spec, saturated=frozenset((line, x) for line, x in unbounded if x not in too_short))
+    return replace(spec, saturated=frozenset((line, x) for line, x in unbounded if is_number(x) and x not in too_short))
 
 
 def _doubts(frame: Frame, spec: PlotSpec) -> list[str]:

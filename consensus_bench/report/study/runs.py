@@ -29,7 +29,8 @@ from consensus_bench.report.study.measures import AVAILABILITY, LEADER_CHANGES, 
 from consensus_bench.report.study.metrics import is_trial_time, uses_medians
 from consensus_bench.report.study.ranking import Combination
 from consensus_bench.report.study.results_table import TOO_FAST_SHARE, axes_among, short_runs, varied_columns
-from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
+from consensus_bench.simulation.faults.kinds import LossyLink
+from consensus_bench.simulation.faults.parsing import fault_line, parse_fault, parse_faults
 
 
 class StudyRuns(Folder):
@@ -75,6 +76,15 @@ class StudyRuns(Folder):
             if each.column != "bottleneck" and each.column in self.results:
                 found[prefixed(each.metric if is_latency else "site" if is_site_gap else "", each.column)] = each
         return found
+
+    @property
+    def axis_names(self) -> dict[str, str]:
+        """The words for the columns whose meaning depends on the study."""
+        if self.kind == "elections":
+            statistics = {"mean": "mean", "p50": "median", "p90": "p90", "p99": "p99", "p999": "p99.9"}
+            return {f"{name}_ms": f"{word} election time" for name, word in statistics.items()}
+        faults = parse_faults(self.recorded.settings.get("faults", ())) if "fault.rate" in self.varied else ()
+        return {"fault.rate": "packet loss rate"} if any(isinstance(each, LossyLink) for each in faults) else {}
 
     def _rows(self, measure: Measure) -> Frame:
         rows = self.results

@@ -72,7 +72,8 @@ def _leads(study: StudyValues, answers: _Answers) -> Iterator[tuple[str, _Leader
     if decisions and study.kind in ("throughput", "failover"):
         best = "highest load that meets the target" if study.has_target else study.headline.best
         winners = {point: decision.winners for point, decision in decisions.items()}
-        undecided = {point for point, each in decisions.items() if each.kind in ("uncertain", "not ranked")}
+        undecided = {point for point, each in decisions.items() if each.kind != "tie" or each.left_out}
+        undecided -= {point for point in winners if winners[point]}
         if clause := grid.leads(winners, f"the {best}", undecided):
             yield clause, winners
         return

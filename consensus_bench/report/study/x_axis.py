@@ -10,8 +10,8 @@ from typing import Any, Final
 _LOG_RATIO: Final = 50
 _CHARACTERS: Final = 40
 """About this many digits fit along the axis."""
-_USABLE_WIDTH: Final = 0.85
-"""The share of the axes' width that is left for names after the layout and the gaps between them."""
+_USABLE_WIDTH: Final = 0.95
+"""The share of the axes' width that is left for names after the gaps between them."""
 
 
 def format_numbers(axes: Any, values: Sequence[float]) -> None:

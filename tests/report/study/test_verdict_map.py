@@ -251,3 +251,15 @@ def test_a_number_goes_on_the_x_axis_although_a_name_changes_the_ranking(tmp_pat
     points = [{"name": name, "n": n} for name, n in product("ab", (3, 5, 7))]
     found = write(tmp_path, points, lambda point, _: {"mean_ms": 90 if point["name"] == "a" else 400})
     assert (found.rankings[found.headline].axis, found.grid.axis) == (1, 0)
+
+
+def test_a_tail_that_is_close_only_on_average_is_no_tie(tmp_path):
+    found = write(tmp_path, [{"x": 1}], lambda _, seed: {"mean_ms": 90, "p99_ms": (220, 300, 380)[seed]})
+    assert found.unclear_in(found.measures[1]) == {(1,)}
+
+
+def test_an_unbounded_latency_is_drawn_above_the_others(tmp_path):
+    write(tmp_path, [{"x": 1}, {"x": 2}], lambda point, _: {"mean_ms": 90 if point["x"] == 1 else math.inf})
+    [axes] = consensus_bench.plot(tmp_path, "x").figure().axes
+    assert [[1, 90], [2, 260]] in [line.get_xydata().tolist() for line in axes.lines]
+    assert [text.get_text() for text in axes.texts] == ["unbounded"]
