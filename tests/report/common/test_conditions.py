@@ -53,15 +53,15 @@ def test_the_load_is_the_one_that_ran_and_the_timeout_is_given_where_it_matters(
     ],
 )
 def test_a_command_and_a_study_name_every_disturbance(kind, settings, named, tmp_path):
-    assert len(run_lines(recorded(kind))) == 2
-    _, _, line = run_lines(recorded(kind, **settings))
+    assert len(run_lines(recorded(kind))) == 2 + (kind == "failover")
+    line = " ".join(run_lines(recorded(kind, **settings))[2:])
     of_study = study_setup("", study(kind=kind, **settings), ["rate"], tmp_path)
     assert [part for part in named if part in line and part in of_study] == named
 
 
 def test_many_faults_are_counted_by_kind():
     faults = [f"{kind}:follower@{second}+0.1" for second in range(2, 7) for kind in ("crash", "pause")]
-    assert re.findall(r"(\d) × (\w+)", run_lines(recorded(faults=faults))[-1]) == [("5", "crash"), ("5", "pause")]
+    assert re.findall(r"(\d) × (\w+)", run_lines(recorded(faults=faults))[2]) == [("5", "crash"), ("5", "pause")]
 
 
 @pytest.mark.parametrize(

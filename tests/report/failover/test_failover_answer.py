@@ -153,7 +153,7 @@ def test_a_new_leader_that_no_request_reaches_is_not_blamed(tmp_path: Path, clie
     trial = run.failover.iloc[0]
     assert trial["elect_ms"] > 3900
     assert f"a new leader after {trial['last_leader_ms'] / 1000:.1f} s" in answers(run)[0].text
-    assert "wait 4 s" in client_timeout_cause(run, "crash-leader")
+    assert "client timeout of 4 s" in client_timeout_cause(run, "crash-leader")
 
 
 @pytest.mark.slow

@@ -26,7 +26,7 @@ from consensus_bench.report.compare.terminal import print_conclusions, print_sco
 from consensus_bench.report.compare.text.conclusions import answers, conclusions, throughput_verdict
 from consensus_bench.report.compare.text.findings import findings
 from consensus_bench.report.compare.text.lead_limits import LeadLimits, brackets, lead_limits, unranked_tails
-from consensus_bench.report.compare.text.rows import corrected_rows, score_rows, throughput_cell
+from consensus_bench.report.compare.text.rows import corrected_rows, row_table, score_rows, throughput_cell
 from consensus_bench.report.compare.text.scorecard import setup_lines
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembering
@@ -339,8 +339,10 @@ def test_the_first_lines_give_the_load_the_value_size_and_the_election_timeout()
 
 
 @pytest.mark.slow
-def test_the_crashed_site_is_labelled_by_what_its_trials_time() -> None:
-    assert "interrupted" in {row.key: row.label for row in score_rows(load(REFERENCE))}["failover_crashed_site_ms"]
+def test_the_crashed_site_is_among_the_scores_but_is_not_printed() -> None:
+    run = load(REFERENCE)
+    [row] = [row for row in score_rows(run) if row.key == "failover_crashed_site_ms"]
+    assert row_table(run.protocols, [row]).rows == []
 
 
 @pytest.mark.parametrize(
