@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Sequence
+from statistics import fmean
 
 from consensus_bench.report.common.caveats import NOT_SATURATED
 from consensus_bench.report.common.page import MISSING
-from consensus_bench.report.frames import Frame, indexed_rows
+from consensus_bench.report.frames import Frame, Row, records
 from consensus_bench.report.winners.decision import Reason
 from consensus_bench.report.winners.throughput import Capacity
 
@@ -19,28 +20,39 @@ def searched_rate(ops: float) -> str:
 
 def capacities(searches: Frame, protocols: Sequence[str], rough: Collection[str] = ()) -> dict[str, Capacity]:
     """Return each protocol's highest throughput among its variants. Without a stored range, the seeds give one."""
-    rows = searches.reindex(columns=["protocol", "max_throughput_ops", "low_ops", "high_ops", "bottleneck"])
-    ops = rows["max_throughput_ops"]
-    rows = rows.assign(
-        variant=searches.get("variant", ""),
-        low_ops=rows["low_ops"].fillna(ops),
-        high_ops=rows["high_ops"].fillna(ops).mask(rows["bottleneck"].eq(NOT_SATURATED), math.inf),
-    )
-    by_variant = rows.groupby(["protocol", "variant"]).agg(
-        ops=("max_throughput_ops", "mean"), low=("low_ops", "min"), high=("high_ops", "max"), seeds=("low_ops", "size")
-    )
-    best = indexed_rows(by_variant.groupby("protocol").max().dropna())
+    seeds: dict[str, dict[str, list[Capacity]]] = {}
+    successors: dict[str, set[str]] = {}
+    for row in records(searches):  # on so few rows, pandas' groupby is far slower
+        name = row["protocol"]
+        if not math.isnan(row["max_throughput_ops"]):
+            variant = str(row.get("variant"))
+            seeds.setdefault(name, {}).setdefault(variant, []).append(_of_seed(row))
+        if isinstance(row.get("successor"), str) and row["successor"]:
+            successors.setdefault(name, set()).add(row["successor"])
+
     return {
-        name: Capacity(**best[name], is_rough=name in rough, successors=_successors(searches, name))
+        name: _highest(seeds[name].values(), name in rough, successors.get(name, ()))
         for name in protocols
-        if name in best
+        if name in seeds
     }
 
 
-def _successors(searches: Frame, protocol: str) -> frozenset[str]:
-    if "successor" not in searches:
-        return frozenset()
-    return frozenset(filter(None, searches.loc[searches["protocol"] == protocol, "successor"].dropna()))
+def _of_seed(row: Row) -> Capacity:
+    ops = row["max_throughput_ops"]
+    low = row.get("low_ops", ops)
+    high = math.inf if row.get("bottleneck") == NOT_SATURATED else row.get("high_ops", ops)
+    return Capacity(ops, ops if math.isnan(low) else low, ops if math.isnan(high) else high)
+
+
+def _highest(variants: Collection[list[Capacity]], is_rough: bool, successors: Collection[str]) -> Capacity:
+    return Capacity(
+        ops=max(fmean(seed.ops for seed in seeds) for seeds in variants),
+        low=max(min(seed.low for seed in seeds) for seeds in variants),
+        high=max(seed.high for seeds in variants for seed in seeds),
+        is_rough=is_rough,
+        seeds=max(map(len, variants)),
+        successors=frozenset(successors),
+    )
 
 
 def unlike(protocols: Collection[str], stale: Collection[str], libraries: Collection[str] = ()) -> dict[str, Reason]:
