@@ -20,8 +20,8 @@ from matplotlib.patches import Rectangle
 
 import consensus_bench
 from consensus_bench.cli import running
+from consensus_bench.experiments.runs import long_work
 from consensus_bench.experiments.runs.runner import silent
-from consensus_bench.experiments.study import estimate
 from consensus_bench.report.common.formatting import display_name
 from tests.note_outputs import lost_notes, plain
 from tools.combinations import forked
@@ -237,7 +237,8 @@ def ignore_wall_time():
     """A slow machine must not add lines of progress, or change a study's estimate of its duration."""
     running.log_progress = lambda **_: silent
     running._LONG_PHASE_S = 3600
-    estimate._duration = lambda _: "a few seconds"
+    long_work._LONG_S = 86_400
+    long_work._duration = lambda _: "a few seconds"
 
 
 def main(name, folder):

@@ -14,12 +14,13 @@ from consensus_bench.experiments.comparison.run import as_data
 from consensus_bench.experiments.config.fields import Config, Flags
 from consensus_bench.experiments.config.flag_values import options_by_protocol
 from consensus_bench.experiments.config.groups import with_grouped_default
+from consensus_bench.experiments.config.run_lengths import shorter_lengths
 from consensus_bench.experiments.config.scenario import Scenario, merged, read_toml
 from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import is_failover
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import is_study
-from consensus_bench.experiments.upgrades.scenarios import print_note
+from consensus_bench.experiments.upgrades.scenarios import has_full_lengths, print_note
 
 _C = TypeVar("_C", bound=Config)
 
@@ -49,7 +50,13 @@ class Source(NamedTuple):
             source = self._replace(data=dict(kind.from_file(data)))
         except ConfigError as error:
             raise ConfigError(f"{self.where}: {error}") from error
-        return kind.of(kind.with_implied(source.overridden(overrides, kind)), self.where)
+
+        given = source.overridden(overrides, kind)
+        settings = kind.of(kind.with_implied(given), self.where)
+        if not isinstance(settings, Scenario) or has_full_lengths(given) or "duration" in self.data:
+            return settings
+        lengths = shorter_lengths(settings, given)
+        return kind.of({**kind.with_implied(given), **lengths}, self.where) if lengths else settings
 
     def overridden(self, settings: Mapping[str, Any], kind: type[Config] = StudyOptions) -> dict[str, Any]:
         """Return the scenario's data with ``settings`` applied."""

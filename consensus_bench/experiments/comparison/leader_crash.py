@@ -20,7 +20,7 @@ from msgspec.structs import asdict, replace
 
 from consensus_bench.experiments.config.entries import ProtocolEntry
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.run_list import TYPICAL_LATENCY_S, Run, run_settings
+from consensus_bench.experiments.config.run_list import Run, rate_of, run_settings
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.trial_length import DISABLED_MS, USUAL_ELECTION_MS
 from consensus_bench.experiments.failover.downtime import downtime_of
@@ -169,7 +169,7 @@ class _Planner:
         at_s = self._crash_s(seed, BEFORE_S)
         base = run_settings(setup, self._entry, seed, workload, at_s + after_s, self._warmup_s)
         settings = _crashing(replace(base, client_timeout_ms=client_timeout_ms), at_s, after_s)
-        operations = len(setup.client_sites) * CLIENTS / TYPICAL_LATENCY_S * (at_s + min(usual_s, after_s))
+        operations = rate_of(settings) * (at_s + min(usual_s, after_s))
         return self._run("crash", settings, operations, _SETTLE_S if scenario.method > 1 else None)
 
     def probes_of_one_group(self, few_seeds: Sequence[int], trials: int) -> list[Run]:

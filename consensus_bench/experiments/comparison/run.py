@@ -51,6 +51,7 @@ from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.metrics.treatment import faults_before_load
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
+from consensus_bench.experiments.runs.long_work import announce_runs
 from consensus_bench.experiments.runs.manifest import RunOutcome, manifest_of
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.run_folder import COMPARE_FILES, Done
@@ -152,26 +153,28 @@ def plan_comparison(scenario: Scenario, where: str, notify: Notify) -> Job:
     def run(progress: Progress) -> RunOutcome:
         if notify and (note := size_note(setup)):
             notify(f"note: {note}")
-        return run_prepared(setup, progress)
+        return run_prepared(setup, progress, notify)
 
     return Job([entry.label for entry in setup.entries], run, partial(check_measured, setup=setup))
 
 
-def run_prepared(setup: Setup, progress: Progress = silent) -> RunOutcome:
+def run_prepared(setup: Setup, progress: Progress = silent, notify: Notify = None) -> RunOutcome:
     """Run a scenario and write its folder; finished runs are reused. On Ctrl-C, write the tables of the finished runs
     and raise ``Interrupted``."""
     check_distance(setup)
     runs = plan(setup)
     warn_of(_early_faults(runs))
-    return run_scenario(setup, Result, partial(_run_and_write, setup, runs, progress), FILES)
+    return run_scenario(setup, Result, partial(_run_and_write, setup, runs, progress, notify), FILES)
 
 
 def _early_faults(runs: list[Run]) -> list[str]:
     return faults_before_load(next(run.settings for run in runs if run.purpose == "main"))
 
 
-def _run_and_write(setup: Setup, runs: list[Run], progress: Progress, parts: Checkpoints[Result]) -> Done:
-    return _Comparison(setup, runs, progress, parts).run()
+def _run_and_write(
+    setup: Setup, runs: list[Run], progress: Progress, notify: Notify, parts: Checkpoints[Result]
+) -> Done:
+    return _Comparison(setup, runs, progress, parts).run(notify)
 
 
 class _Comparison:
@@ -201,9 +204,9 @@ class _Comparison:
         self._batch_share = 1.0
         """The share of all work that the current batch has."""
 
-    def run(self) -> Done:
+    def run(self, notify: Notify) -> Done:
         return run_tasks(
-            self._batches(),
+            self._batches(notify),
             do_run_or_variants,
             self._setup.scenario.jobs,
             self._on_progress,
@@ -212,8 +215,9 @@ class _Comparison:
             self._all_tasks,
         )
 
-    def _batches(self) -> Iterator[list[Run | Variants]]:
+    def _batches(self, notify: Notify) -> Iterator[list[Run | Variants]]:
         """Yield the tasks. The main runs first get more seeds until the results are precise enough."""
+        announce_runs(notify, self._setup, self._all_tasks(), self._parts)
         scenario = self._setup.scenario
         seeds = scenario.seeds
         while scenario.precision:

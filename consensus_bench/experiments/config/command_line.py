@@ -40,9 +40,14 @@ def command_line(scenario: Scenario, command: str = "compare", default: Scenario
 
 def _implied_defaults(scenario: Scenario, command: str, default: Scenario) -> Scenario:
     """Adjust the values in ``default`` that depend on the other settings of ``scenario``."""
+    # Imported late, because it loads the simulator and the help of several commands needs this module.
+    from consensus_bench.experiments.config.run_lengths import shorter_lengths
+
     default = msgspec.structs.replace(default, duration=scenario.default_duration_s(default.duration))
     default = msgspec.structs.replace(default, warmup=scenario.default_warmup_s(default.warmup))
     if command == scenario.command:
+        if scenario.duration == default.duration and shorter_lengths(scenario):
+            default = msgspec.structs.replace(default, duration=0.0)  # only a given duration keeps all lengths
         default = scenario.without_flags(default)
 
     serving = tuple(site for site in scenario.sites if site not in scenario.witnesses)

@@ -9,7 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.rates import expected_rate, leader_capacity
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
@@ -38,7 +41,8 @@ def _run_sizes(scenario: Scenario, geography: Geography) -> dict[str, tuple[int,
     """The closed-loop clients and the operations of each kind of run, by the settings that determine them."""
     workload = scenario.workload
     clients = workload.clients * len(geography.clients)
-    closed_loop_rate = _closed_loop_rate(scenario, geography)
+    profile = find_profile(scenario.profile)
+    closed_loop_rate = expected_rate(geography, profile, replace(workload, rate=0.0))
 
     runs: dict[str, tuple[int, float]] = {}
     if workload.rate:
@@ -47,32 +51,12 @@ def _run_sizes(scenario: Scenario, geography: Geography) -> dict[str, tuple[int,
         runs["clients or duration"] = (clients, closed_loop_rate * scenario.duration)
 
     if scenario.load_rates:
-        rate = _capacity(scenario, geography) if scenario.load_rates == "auto" else max(scenario.load_rates)
+        capacity = leader_capacity(profile, len(geography.replicas), workload.size) or 0.0
+        rate = capacity if scenario.load_rates == "auto" else max(scenario.load_rates)
         runs["load_rates or load_duration"] = (0, rate * scenario.load_duration)
     if scenario.conflict_levels and workload.keys == "conflict":
         runs["clients or conflict_duration"] = (clients, closed_loop_rate * scenario.conflict_duration)
     return runs
-
-
-def _closed_loop_rate(scenario: Scenario, geography: Geography) -> float:
-    """Estimate ops/s by Little's law, assuming that an operation takes twice the largest RTT plus two fsyncs. The
-    estimate is capped at the leader's capacity."""
-    delays = geography.one_way_ns
-    workload = scenario.workload
-    longest_ms = max(delays[a][b] for a in (*geography.clients, *geography.replicas) for b in geography.replicas) / 1e6
-    cycle_ms = 4 * longest_ms + 2 * find_profile(scenario.profile).fsync_ms + workload.think_ms
-    rate = 1000 * workload.clients * len(geography.clients) / max(cycle_ms, 0.1)
-    return min(rate, _capacity(scenario, geography) or rate)
-
-
-def _capacity(scenario: Scenario, geography: Geography) -> float:
-    """The rate in ops/s that saturates a leader's CPU or network interface, or 0 if neither has a cost."""
-    profile = find_profile(scenario.profile)
-    replicas = len(geography.replicas)
-    busy_us = replicas * (profile.receive_us + profile.send_us) + profile.command_us()
-    if profile.bandwidth_mbps:
-        busy_us = max(busy_us, (replicas - 1) * 8 * scenario.workload.size / profile.bandwidth_mbps)
-    return 1e6 / busy_us if busy_us else 0.0
 
 
 def memory_limit() -> float:

@@ -175,6 +175,14 @@ def topology_of(scenario: Scenario, load: Callable[..., Topology] = load_topolog
     return msgspec.structs.replace(loaded, zone_rtt_ms=scenario.zone_rtt_ms)
 
 
+def network_and_entries(scenario: Scenario) -> tuple[Geography, tuple[ProtocolEntry, ...]]:
+    """Resolve only the base delays and the protocols, without the checks and warnings of ``prepare``."""
+    topology = topology_of(scenario)
+    scenario, cluster = _resolve_cluster(scenario, topology)
+    selected = topology.select(cluster.sites, cluster.client_sites)
+    return _geography(selected, scenario, cluster.sites, cluster.client_sites, parse_jitter("none")), cluster.entries
+
+
 def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     topology = topology_of(scenario, load)
     scenario, cluster = _resolve_cluster(scenario, topology)

@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from typing import Final, Literal, TypeAlias
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.values import FRAME_BYTES
 from consensus_bench.experiments.config.client_forms import own_leader
 from consensus_bench.experiments.config.entries import ProtocolEntry
 from consensus_bench.experiments.config.instant_operations import takes_no_time
+from consensus_bench.experiments.config.rates import expected_rate
+from consensus_bench.experiments.config.rates import leader_capacity as leader_capacity
 from consensus_bench.experiments.config.resolve import Setup, best_replica
 from consensus_bench.experiments.config.roles import combined
 from consensus_bench.experiments.config.scenario import AUTO_CONFLICTS, Scenario
-from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import Settings
 
@@ -74,19 +73,6 @@ class Run(msgspec.Struct, frozen=True):
         return self.purpose in ("main", "workload", "crash")
 
 
-def leader_capacity(profile: Profile, replicas: int, size: int) -> float | None:
-    """The rate in ops/s that saturates a leader without batching, or None if neither CPU nor bandwidth limits it.
-
-    Per operation, the leader receives a request and n - 1 acknowledgements, and sends n - 1 entries and a response.
-    """
-    cpu_us = replicas * (profile.receive_us + profile.send_us) + profile.command_us()
-    entry = FRAME_BYTES + 50 + size
-    loads = ((replicas - 1, profile.bandwidth_mbps), (1, profile.link_mbps), (1, profile.disk_mbps))
-    transfers_us = [copies * 8 * entry / mbps for copies, mbps in loads if mbps]
-    busiest = max([cpu_us + replicas * size * profile.byte_ns / 1000, *transfers_us])
-    return 1e6 / busiest if busiest > 0 else None
-
-
 def load_levels(setup: Setup) -> list[float]:
     """The explicit levels of the load sweep. Automatic levels come from the throughput search instead."""
     rates = setup.scenario.load_rates
@@ -136,14 +122,15 @@ def _sweep_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, 
 
 
 def expected_operations(setup: Setup, workload: Workload, duration_s: float) -> float:
-    """Estimate the operations in a run. A closed loop's rate is capped at ``leader_capacity`` times the number of
-    replicas."""
-    if workload.rate:
-        return workload.rate * duration_s
-    clients = len(setup.client_sites) * workload.clients
-    replicas = len(setup.sites)
-    capacity = leader_capacity(setup.profile, replicas, workload.size) or math.inf
-    return clients + min(clients / TYPICAL_LATENCY_S, replicas * capacity) * duration_s
+    """Estimate the operations in a run, including those that are in flight at its end."""
+    clients = 0 if workload.rate else len(setup.client_sites) * workload.clients
+    return clients + expected_rate(setup.geography, setup.profile, workload) * duration_s
+
+
+def rate_of(settings: Settings) -> float:
+    """Estimate the ops/s of a run while it has no fault."""
+    reads = str(settings.options.get("reads", "log"))
+    return expected_rate(settings.geography, settings.profile, settings.workload, reads)
 
 
 def size_note(setup: Setup) -> str:
@@ -233,9 +220,7 @@ def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, le
     else:  # faults and processes are timed for the main runs, and would mask the effect of the level
         settings = with_leader(setup, entry, run_settings(setup, entry, seed, workload, duration, warmup))
 
-    rate = settings.workload.rate
-    if not rate:
-        rate = len(setup.client_sites) * workload.clients / TYPICAL_LATENCY_S
+    rate = rate_of(settings)
     layout = setup.layout(entry)
     if layout and layout.count > 1:  # a group's heartbeat costs about as much as an operation
         rate += layout.count * 1000 / entry.all_options(len(setup.sites)).heartbeat_ms

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
+from time import perf_counter
 from typing import Final
 
 import msgspec
@@ -21,6 +22,7 @@ from consensus_bench.experiments.elections.settings import command_line
 from consensus_bench.experiments.elections.tables import read_elections, summary, write_elections
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_tasks
+from consensus_bench.experiments.runs.long_work import announce
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, result_in
 from consensus_bench.experiments.runs.provenance import sources_hash
 from consensus_bench.experiments.runs.run_folder import ELECTION_FILES, Done, RunFolder, run_in_folder
@@ -29,6 +31,7 @@ from consensus_bench.simulation.randomness import plain_stream
 
 CHUNK: Final = 50
 """The number of trials per worker task."""
+_TIMED_TRIALS: Final = 10
 
 
 class ElectionsResult(msgspec.Struct, frozen=True, metaclass=WithVirtualSubclasses):
@@ -71,16 +74,23 @@ def elect_ns(prepared: Prepared, number: int) -> int | None:
     return elected - round(plain_stream(seed, "crash").random() * prepared.since_crash_ns)
 
 
+def _seconds_per_trial(prepared: Prepared) -> float:
+    started = perf_counter()
+    for number in range(_TIMED_TRIALS):
+        elect_ns(prepared, number)
+    return (perf_counter() - started) / _TIMED_TRIALS
+
+
 def _run_chunk(chunk: Chunk, parts: Checkpoints[Times], _stopped: Callable[[], bool]) -> None:
     parts.save(chunk.key, Times([elect_ns(chunk.prepared, n) for n in range(chunk.first, chunk.last)]))
 
 
-def plan_elections(settings: Elections, _where: str, _notify: Notify) -> Job:
-    """Validate the settings."""
+def plan_elections(settings: Elections, _where: str, notify: Notify) -> Job:
+    """Validate the settings. ``notify`` is told if the trials will take long."""
     prepared = prepare(settings)
     ignored = list(ignored_fields(settings, prepared).values())
     warn_of(ignored)
-    run = partial(_run, prepared, settings.out, settings.jobs, command_line(settings), ignored=ignored)
+    run = partial(_run, prepared, settings.out, settings.jobs, command_line(settings), ignored=ignored, notify=notify)
     return Job([display_name(settings.protocol)], lambda progress: result_in(run(progress)))
 
 
@@ -98,7 +108,13 @@ def run_elections(
 
 
 def _run(
-    prepared: Prepared, out: Path | str | None, jobs: int, command: str, progress: Progress, ignored: Sequence[str] = ()
+    prepared: Prepared,
+    out: Path | str | None,
+    jobs: int,
+    command: str,
+    progress: Progress,
+    ignored: Sequence[str] = (),
+    notify: Notify = None,
 ) -> RunFolder:
     # The settings name a latency table, but do not show its contents.
     inputs = f"{sources_hash([prepared.trial.protocol])} {prepared.trial.delay_ns}"
@@ -116,5 +132,10 @@ def _run(
         manifest = {"kind": "elections", "command": command, "violations": [], "undecided": [], **warnings}
         return Done(len(elect_ms), prepared.trials, manifest | {"summary": summary(elect_ms)})
 
-    do = partial(run_tasks, [chunks], _run_chunk, jobs, progress, write)
+    def do(parts: Checkpoints[Times]) -> Done:
+        trials = [chunk.weight for chunk in chunks if not parts.holds(chunk)]
+        if notify and len(trials) > 1:
+            announce(notify, trials, _seconds_per_trial(prepared), jobs, ["fewer --trials"])
+        return run_tasks([chunks], _run_chunk, jobs, progress, write, parts)
+
     return run_in_folder("elections", prepared.identity, code, Times, do, out, (*ELECTION_FILES, SCENARIO_FILE))

@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+from consensus_bench.experiments.runs.long_work import running_time
 from consensus_bench.experiments.study.spec import FIXED_OPERATIONS, Study, StudyRun, result_of
 from consensus_bench.experiments.study.store import StudyFolder
 
@@ -53,19 +54,11 @@ def plan_text(study: Study, runs: list[StudyRun], store: StudyFolder, jobs: int,
     part = f"{len(runs):,} of {len(study.runs):,} runs" if len(runs) < len(study.runs) else f"{len(runs):,} runs"
     before = f", {len(runs) - len(todo):,} already finished" if len(todo) < len(runs) else ""
     grid = f"{len(study.points)} combination{'s' * (len(study.points) > 1)} of {', '.join(study.points[0][0])}"
-    processes = f"{jobs} processes" if jobs > 1 else "one process"
-    duration = _duration(sum(run.weight for run in todo) / jobs)
+    duration = running_time(sum(run.weight for run in todo) / jobs, jobs)
     prefix = "at least " if study.data.get("precision") else ""
-    return f"{prefix}{part} ({grid}){before}: {duration} in {processes}, {_size(len(todo) * result_bytes)} on disk"
+    return f"{prefix}{part} ({grid}){before}: {duration}, {_size(len(todo) * result_bytes)} on disk"
 
 
 def _size(count: int) -> str:
     """Format an approximate number of bytes."""
     return f"about {count / 1e9:.1f} GB" if count >= 1e9 else f"about {max(1, round(count / 1e6))} MB"
-
-
-def _duration(seconds: float) -> str:
-    for unit, length in (("days", 86_400), ("hours", 3600), ("minutes", 60)):
-        if seconds >= 2 * length:
-            return f"about {seconds / length:.0f} {unit}"
-    return f"about {seconds:.0f} s" if seconds >= 10 else "a few seconds"

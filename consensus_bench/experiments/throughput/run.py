@@ -14,6 +14,7 @@ from consensus_bench.experiments.config.run_list import Run, leader_capacity, lo
 from consensus_bench.experiments.metrics.by_kind import check_kind
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.job import Job, Notify, run_scenario, run_tasks
+from consensus_bench.experiments.runs.long_work import announce_runs
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, manifest_of
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.run_folder import Done
@@ -54,13 +55,13 @@ def searches(setup: Setup) -> list[Search]:
     ]
 
 
-def plan_throughput(scenario: Throughput, where: str, _notify: Notify) -> Job:
-    """Resolve the scenario."""
+def plan_throughput(scenario: Throughput, where: str, notify: Notify) -> Job:
+    """Resolve the scenario. ``notify`` is told if the searches will take long."""
     setup = prepare(scenario, where)
-    return Job([entry.label for entry in setup.entries], partial(run_throughput, setup))
+    return Job([entry.label for entry in setup.entries], partial(run_throughput, setup, notify=notify))
 
 
-def run_throughput(setup: Setup, progress: Progress = silent) -> RunOutcome:
+def run_throughput(setup: Setup, progress: Progress = silent, notify: Notify = None) -> RunOutcome:
     """Run or resume the searches and write the folder. Raises ``Interrupted`` after Ctrl-C."""
     setup = under_load(setup)
     planned = [replace(search, checks_lag=True) for search in searches(setup)]
@@ -70,8 +71,11 @@ def run_throughput(setup: Setup, progress: Progress = silent) -> RunOutcome:
         planned = [replace(each, rates=tuple(load_levels(setup))) if each.seed in swept else each for each in planned]
         runs = []
 
-    write = partial(_write, setup, runs, planned)
-    do = partial(run_tasks, [tasks(runs, planned)], do_task, setup.scenario.jobs, progress, write)
+    def do(parts: Checkpoints[Result]) -> Done:
+        batch = tasks(runs, planned)
+        announce_runs(notify, setup, batch, parts)
+        return run_tasks([batch], do_task, setup.scenario.jobs, progress, partial(_write, setup, runs, planned), parts)
+
     return run_scenario(setup, Result, do, FILES)
 
 

@@ -36,11 +36,13 @@ from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 from consensus_bench.simulation.workload import PRESETS
 
-VERSION: Final = 8
+VERSION: Final = 9
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
 nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
 of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups. Version 6 reads
-input files more strictly, and versions 7 and 8 read latency tables differently; see config/saved_inputs.py."""
+input files more strictly, and versions 7 and 8 read latency tables differently; see config/saved_inputs.py. Version 9
+shortens the default runs between nearby sites."""
+_LAST_WITH_FULL_LENGTHS: Final = 8
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
@@ -218,7 +220,16 @@ def upgrade_scenario(
             f"{path} omits the `--nemesis safe` that its run had according to manifest.json, so it is added. "
             "To run without it, copy the file to another folder"
         )
+
+    is_sized = data.get("kind") in (None, "compare", "failover") and len(setting_tables(data)) == 1
+    if is_sized and "duration" not in data and has_full_lengths(data):
+        found["version"] = _LAST_WITH_FULL_LENGTHS  # no duration can stand for it, because flags may add a fault
     return found, notes
+
+
+def has_full_lengths(data: Mapping[str, Any]) -> bool:
+    """Whether ``data`` has a version whose default lengths do not depend on the round trips."""
+    return bool(data.get("version", VERSION) <= _LAST_WITH_FULL_LENGTHS)
 
 
 # Versions 1 and 2 omit a nemesis that has only default values.

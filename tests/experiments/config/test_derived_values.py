@@ -165,12 +165,12 @@ def test_a_leaders_capacity_is_that_of_its_busiest_resource(costs, busy_us):
     ("changes", "operations", "clients"),
     [
         ({"rate": 900, "duration": 10}, 9000, 0),
-        # A cycle takes two of the longest round trips, two fsyncs and the pause.
-        ({"clients": 31, "client_sites": "A,B", "duration": 10, "profile": {"fsync_ms": 5}}, 62 * 10 / 0.310, 62),
+        # A cycle takes the round trips to the leader and its majority, two fsyncs and the pause.
+        ({"clients": 3, "client_sites": "A,B", "duration": 10, "profile": {"fsync_ms": 5}}, 30 / 0.15 + 30 / 0.19, 6),
         ({"clients": 900, "duration": 10, "profile": {"receive_us": 300, "send_us": 30, "execute_us": 10}}, 1e4, 900),
         ({"load_rates": "10,500", "load_duration": 3}, 1500, 0),
-        ({"load_rates": "auto", "size": 1000, "profile": {"bandwidth_mbps": 16}}, 2 * 1000, 0),
-        ({"conflict_levels": "5", "conflict_duration": 30}, 30 / 0.3, 1),
+        ({"load_rates": "auto", "size": 884, "profile": {"bandwidth_mbps": 16}}, 2 * 1000, 0),
+        ({"conflict_levels": "5", "conflict_duration": 30}, 30 / 0.14, 1),
     ],
 )
 def test_a_run_must_fit_into_memory(changes, operations, clients, monkeypatch):
@@ -187,8 +187,8 @@ def test_a_run_must_fit_into_memory(changes, operations, clients, monkeypatch):
     [
         ({"rate": 99_999}, ""),
         ({"rate": 100_000}, "1,000,000 operations and may need 1.4 GB"),
-        ({"clients": 15_000, "client_sites": "A,B"}, "2,000,000 operations and may need 2.8 GB"),
-        ({"clients": 200_000, "profile": {"execute_us": 10}}, "3,200,000 operations and may need 4.5 GB"),
+        ({"clients": 15_000, "client_sites": "A,B"}, "1,900,000 operations and may need 2.7 GB"),
+        ({"clients": 200_000, "profile": {"execute_us": 10}}, "1,200,000 operations and may need 1.7 GB"),
     ],
 )
 def test_a_large_run_is_announced(changes, note, monkeypatch):
@@ -199,7 +199,8 @@ def test_a_large_run_is_announced(changes, note, monkeypatch):
 
 def test_the_weight_of_a_run_counts_its_operations_and_the_heartbeats_of_its_groups():
     runs = plan(setup_with(protocols="raft,raft+groups", groups=4, clients=3, client_sites="A,B", load_rates="70"))
-    assert [run.weight for run in runs] == approx([6 / 0.15 * 1.5, (6 / 0.15 + 4 * 10) * 1.5, 70 * 2, (70 + 40) * 2])
+    rate = 3 / 0.14 + 3 / 0.18
+    assert [run.weight for run in runs] == approx([rate * 1.5, (rate + 4 * 10) * 1.5, 70 * 2, (70 + 40) * 2])
     assert [run.urgent for run in runs] == [True, True, False, False]
 
 

@@ -218,7 +218,11 @@ def test_a_trial_is_cut_short_if_its_last_two_halves_differ(rise_ms, state, sett
 
 @pytest.mark.parametrize(
     ("changes", "spread_ms", "weight"),
-    [({}, 1000, 330), ({"at": 9.5}, 750, 330), ({"method": 1, "workload": {}}, 100, 3 * 4 / 0.15 * 11)],
+    [
+        ({}, 1000, 330),
+        ({"at": 9.5}, 750, 330),
+        ({"method": 1, "workload": {}}, 100, (4 / 0.02 + 4 / 0.04 + 4 / 0.08) * 11),
+    ],
 )
 def test_a_fault_is_spread_over_a_timeout_or_half_of_the_time_that_is_left(changes, spread_ms, weight):
     [trial] = trials(prepare_failover(GIVEN | changes))

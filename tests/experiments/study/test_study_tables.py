@@ -164,8 +164,8 @@ def test_a_limit_must_be_measured(measure, cause):
 
 def test_the_estimate_scales_the_timed_samples_by_weight(monkeypatch):
     monkeypatch.setattr(estimate, "time", SimpleNamespace(perf_counter=itertools.count(step=3).__next__))
-    runs = list(planned(vary=["clients=1:4:1"], duration=0.6).runs.values())
-    assert [run.weight for run in runs] == approx([154, 158, 162, 166])  # 150 + clients * 0.6 s / 0.15 s
+    runs = list(planned(vary=["clients=1:4:1"], duration=0.56).runs.values())
+    assert [run.weight for run in runs] == approx([154, 158, 162, 166])  # 150 + clients * 0.56 s / 0.14 s
 
     timed, result_bytes = estimate.estimate_costs(runs)
     seconds_per_weight = (3 / 158 + 3 / 166) / 2  # the runs at a quarter and three quarters of the total weight

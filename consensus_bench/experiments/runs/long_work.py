@@ -1,0 +1,97 @@
+"""Says beforehand that an experiment will take minutes. It multiplies the tasks' weights by a timed sample."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from statistics import fmean
+from time import perf_counter
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.config.entries import ProtocolEntry
+from consensus_bench.experiments.config.rates import leader_capacity
+from consensus_bench.experiments.config.resolve import Setup
+from consensus_bench.experiments.config.run_list import plan_run
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.metrics.intervals import MIN_RUNS
+from consensus_bench.experiments.runs.job import Notify
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.runs.runner import Store, Task, pool_size
+from consensus_bench.fast.loader import engine_name
+
+_LONG_S: Final = 120
+_SLOW_OPERATION_S: Final = 0.001
+"""Work that is short even at this time per operation is not worth a sample."""
+_SAMPLE_OPERATIONS: Final = 1000
+
+
+def announce_runs(notify: Notify, setup: Setup, tasks: Sequence[Task], parts: Store) -> None:
+    """Like ``announce``, for those ``tasks`` that are missing from ``parts``. Their weights count operations."""
+    if notify is None:
+        return
+    jobs = setup.scenario.jobs
+    operations = [task.weight for task in tasks if not parts.holds(task)]
+    if _estimated_s(operations, _SLOW_OPERATION_S, jobs) < _LONG_S:
+        return
+
+    _seconds_per_operation(setup, setup.entries[0], 20)  # so that imports do not distort the timings
+    each_s = fmean(_seconds_per_operation(setup, entry, _SAMPLE_OPERATIONS) for entry in setup.entries)
+    announce(notify, operations, each_s, jobs, _shorter_flags(setup.scenario))
+
+
+def announce(notify: Notify, weights: Sequence[float], each_s: float, jobs: int, flags: Sequence[str]) -> None:
+    """Give ``notify`` one line if tasks with these ``weights``, at ``each_s`` per unit, take long."""
+    seconds = _estimated_s(weights, each_s, jobs)
+    if notify is None or seconds < _LONG_S:
+        return
+
+    remedies = [*flags, "`consensus-bench compile`"] if engine_name() == "simpy" else flags
+    advice = f"; to shorten it, use {' or '.join(remedies)}" if remedies else ""
+    notify(f"this takes {running_time(seconds, pool_size(jobs, len(weights)))}{advice}")
+
+
+def running_time(seconds: float, processes: int) -> str:
+    """Describe a running time, as in "about 3 minutes in 2 processes"."""
+    workers = f"{processes} processes" if processes > 1 else "one process"
+    return f"{_duration(seconds)} in {workers}"
+
+
+def _duration(seconds: float) -> str:
+    for unit, length in (("days", 86_400), ("hours", 3600), ("minutes", 60)):
+        if seconds >= 2 * length:
+            return f"about {seconds / length:.0f} {unit}"
+    return f"about {seconds:.0f} s" if seconds >= 10 else "a few seconds"
+
+
+def _estimated_s(weights: Sequence[float], each_s: float, jobs: int) -> float:
+    if not weights:
+        return 0.0
+    return each_s * max(sum(weights) / pool_size(jobs, len(weights)), *weights)
+
+
+def _seconds_per_operation(setup: Setup, entry: ProtocolEntry, operations: int) -> float:
+    """Time a light open loop, without faults and user processes."""
+    capacity = leader_capacity(setup.profile, len(setup.sites), setup.workload.size) or math.inf
+    rate = min(_SAMPLE_OPERATIONS, capacity / 2)
+    short = replace(setup.scenario, sweep_warmup=0.0, load_duration=operations / rate)
+    run = plan_run(replace(setup, scenario=short), "load", entry, short.seeds[0], rate)
+
+    started = perf_counter()
+    measure(run)
+    return (perf_counter() - started) / run.weight
+
+
+def _shorter_flags(scenario: Scenario) -> list[str]:
+    flags = []
+    if scenario.load_rates or scenario.conflict_levels:
+        flags.append("--no-sweeps")
+
+    is_failover = scenario.command == "failover"
+    fewest = MIN_RUNS if is_failover else 1
+    if len(scenario.seeds) > fewest or (is_failover and scenario.precision):
+        flags.append(f"--runs {fewest}")
+    if not flags and scenario.command == "compare":
+        flags.append("a shorter --duration")
+    return flags

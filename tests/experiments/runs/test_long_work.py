@@ -1,0 +1,69 @@
+"""Long work is announced before its first task. The clock here advances by one second per sample."""
+
+import itertools
+import re
+from types import SimpleNamespace
+
+import pytest
+from four_sites import data_with, setup_with
+
+from consensus_bench.api.running import run_experiment
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.elections import run as elections
+from consensus_bench.experiments.runs import long_work
+
+
+class Started(Exception):
+    pass
+
+
+def stop(*_):
+    raise Started
+
+
+@pytest.fixture(autouse=True)
+def clock(monkeypatch):
+    for module in (long_work, elections):
+        monkeypatch.setattr(module, "perf_counter", itertools.count().__next__)
+    monkeypatch.setattr(long_work, "_SAMPLE_OPERATIONS", 100)  # 10 ms per operation
+    monkeypatch.setattr(long_work, "_SLOW_OPERATION_S", 1)
+
+
+def minutes(lines):
+    return [int(re.search(r"(\d+) minutes", line)[1]) for line in lines]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "finished", "expected"), [(1, 0, [10]), (2, 0, [5]), (1, 3, [7]), (1, 9, []), (1, 10, [])]
+)
+def test_the_time_is_that_of_the_unfinished_operations(jobs, finished, expected):
+    setup = setup_with(rate=600, duration=10, seeds=10, jobs=jobs)
+    lines = []
+    long_work.announce_runs(lines.append, setup, plan(setup), SimpleNamespace(holds=lambda run: run.seed <= finished))
+    assert minutes(lines) == expected
+
+
+def test_more_processes_do_not_shorten_the_longest_task():
+    lines = []
+    long_work.announce(lines.append, [600, 60, 60], 1, 3, [])
+    assert minutes(lines) == [10]
+
+
+@pytest.mark.parametrize(
+    ("kind", "settings", "expected", "flags"),
+    [
+        ("compare", data_with(rate=6000, duration=4), 4, ["--duration"]),
+        ("compare", data_with(rate=6000, duration=4, seeds=2, load_rates=[3000]), 9, ["--no-sweeps", "--runs"]),
+        # 20 trials have their load for 2 s before the fault, half the client timeout, and 2 s after the recovery.
+        ("failover", data_with(rate=600, duration=None, warmup=None, seeds=None), 11, ["--runs"]),
+        # The pilots have 9,000 operations, and 2.5 probes of 6 s have 1,000 ops/s.
+        ("throughput", data_with(profile={"execute_us": 1000}, duration=6), 4, []),
+        ("elections", {"trials": 3000}, 5, ["--trials"]),
+    ],
+)
+def test_each_command_names_the_flags_that_would_shorten_it(kind, settings, expected, flags, tmp_path):
+    lines = []
+    with pytest.raises(Started):
+        run_experiment(kind, None, settings | {"jobs": 1, "out": tmp_path}, stop, lines.append)
+    assert minutes(lines) == [expected]
+    assert re.findall(r"--[a-z-]+", lines[0]) == flags
