@@ -399,7 +399,7 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
         (
             {"vary": {"raft.election_timeout_ms": ["300,600", "400,800"]}, "faults": ["pause:leader@5"]},
             ["@5"],
-            [" to "],
+            ["election timeout"],
         ),
     ],
 )
