@@ -26,13 +26,13 @@ def _response_times(run: ComparisonFolder) -> Table:
     """As in the scorecard, a row with too few operations for the caption's tail names its own."""
     by_site = split_by(sites_of(run), "site")
     tails = {site: tail_for(own.loc[own["count"] > 0, "count"].min()) for site, own in by_site.items()}
-    usual = max(tails.values())  # "p99" sorts after "p90"
+    usual = sorted(tails.values())[len(tails) // 2]  # that of most sites; "p99" sorts after "p90"
     city = Places(run.recorded).city
 
     rows = []
     is_noisy = False
     for site in filter(by_site.__contains__, run.client_sites):
-        tail = tails[site]
+        tail = min(tails[site], usual)
         noisy = noisy_ranges(run, "execute", tail, site)
         is_noisy |= bool(noisy)
         label = city(site) if tail == usual else f"{city(site)} ({tail or 'mean'})"

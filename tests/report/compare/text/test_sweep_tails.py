@@ -3,7 +3,7 @@
 import known_runs as known
 import pytest
 
-from consensus_bench.report.compare.text.lead_limits import unranked_tails
+from consensus_bench.report.compare.text.lead_limits import lead_limits, unranked_tails
 
 
 @pytest.mark.parametrize(
@@ -21,3 +21,11 @@ def test_a_single_level_is_not_given_as_a_range(levels, text, tmp_path):
     run = known.write(tmp_path, (known.summary, known.load))
     run.load["offered_ops"] = levels
     assert unranked_tails(run, "load") == [text]
+
+
+@pytest.mark.parametrize(("ms", "end_ops"), [(92, None), (98, 200)])
+def test_a_lead_that_one_seed_cannot_confirm_has_not_ended(ms, end_ops, tmp_path):
+    run = known.write(tmp_path, (known.summary, known.load))
+    run.load["offered_ops"] = [100, 200, 100, 200]
+    run.load["sites_mean_ms"] = [100, 100, 50, ms]
+    assert lead_limits(run, ["epaxos"]).mean_ops == end_ops
