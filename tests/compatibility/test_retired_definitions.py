@@ -21,6 +21,7 @@ from consensus_bench.report.study.curves import Curves, PlotSpec
 from consensus_bench.report.study.export import write
 from consensus_bench.report.study.query import mean_latencies
 from consensus_bench.report.study.ranking import Ranking, Rankings
+from consensus_bench.report.winners.decision import unbeaten_tiers
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 
@@ -42,6 +43,10 @@ def test_describe(tmp_path):
     verdicts = [Verdict(seed=1, property="agreement", schedule=3), Verdict(seed=2)]
     [failure] = describe(verdicts, "raft", Fixed(3), "repeat {}".format, tmp_path, 0)
     assert (failure.seed, failure.schedule, failure.replay, failure.file) == (1, 3, "repeat 1", "")
+
+
+def test_unbeaten_tiers():
+    assert unbeaten_tiers("abc", lambda *pair: pair == ("a", "b")) == (("a", "c"), ("b",))
 
 
 def test_rank_with_ties():
