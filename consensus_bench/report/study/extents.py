@@ -38,12 +38,13 @@ class Grid(NamedTuple):
     def leads(self, leaders: Mapping[_Point, _Names], what: str, undecided: Collection[_Point] = ()) -> str:
         """Say in a clause who has ``what``, such as "the lower mean", and where. It is empty if nobody does.
 
-        A lead may also hold at the ``undecided`` points. If only they limit it, it is counted and gets no threshold.
+        A lead may also hold at the ``undecided`` points. If they may limit it, it is counted and gets no threshold.
         """
         extents, is_partial = self._extents(leaders)
-        decided = [leaders.get(point, ()) for point in self.points if point not in undecided]
-        if extents and len({*decided}) == 1:
-            extents, is_partial = [(decided[0], self._count(len(decided)))], False
+        led = [*filter(None, leaders.values())]
+        has_known_end = any(not leaders.get(point) and point not in undecided for point in self.points)
+        if undecided and len({*led}) == 1 and (is_partial or not has_known_end):
+            extents, is_partial = [(led[0], self._count(len(led)))], False
         if not extents:
             return ""
         (first, where), *later = extents

@@ -337,6 +337,12 @@ def test_a_lead_that_depends_on_a_second_setting_is_claimed_only_where_it_does_n
     assert grid.where([(1, 0), (1, 1), (2, 0)]) == " in 3 of 6 combinations"
 
 
+def test_a_lead_gets_no_threshold_where_another_setting_leaves_it_undecided():
+    grid = Grid(["x", "y"], 0, [*product((3, 5, 7), (0, 1))])
+    leaders = dict.fromkeys([(5, 0), (7, 0), (7, 1)], ("a",))
+    assert [numbers(grid.leads(leaders, "it", undecided)) for undecided in ([], [(5, 1)])] == [[7], [3, 6]]
+
+
 def test_the_summary_and_the_winners_follow_one_threshold(tmp_path, monkeypatch):
     found = latencies(tmp_path, [(1,), (2,)], lambda _x: 70, keys="x")
     assert "EPaxos has" in found.answer()[0] and [each["winners"] for each in found.winners] == [["epaxos"]] * 2
