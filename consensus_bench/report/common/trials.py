@@ -6,6 +6,7 @@ import math
 from typing import Final
 
 from consensus_bench.experiments.failover.downtime import RESUMED_WITHIN_MS
+from consensus_bench.experiments.metrics.intervals import MIN_RUNS
 from consensus_bench.report.common.impact import median_trial
 from consensus_bench.report.frames import Frame, Series, split_by
 
@@ -89,7 +90,10 @@ def _timeout_sets_median(trials: Frame, column: str) -> bool:
 
     repeated = trials.dropna(subset="retry_wait_ms")
     usual = repeated[repeated[column].between((1 - _NEAR) * median_ms, (1 + _NEAR) * median_ms)]
-    saved_ms = median_trial(repeated[column]) - median_trial(repeated[column] - repeated["retry_wait_ms"])
+    if len(repeated) < len(trials):  # of the later trials, only unusual ones are repeated
+        usual = usual.sort_index().head(MIN_RUNS)
+    waits_ms = trials["retry_wait_ms"].fillna(median_trial(usual["retry_wait_ms"]))
+    saved_ms = median_ms - median_trial(trials[column] - waits_ms)
     return bool(usual["by_timeout"].mean() >= 0.5 and saved_ms >= max(_CLEAR_MS, _CLEAR_SHARE * median_ms))
 
 

@@ -27,7 +27,7 @@ def trials(downtimes_ms, saved_ms=0, **columns):
         (trials([3000] * 5, 440), False),
         (trials([500] * 5, 140), False),
         (trials([3000] * 5, nan), False),
-        (trials([3000] * 5, [1200, 1200, nan, nan, nan]), True),
+        (trials([3000] * 60 + [3200] * 15, [1200] * 10 + [nan] * 50 + [0] * 15), True),
         (trials([3000] * 5, [900, 900, 900, -900, 0]), False),
         (trials([1100, 1200, 1700, 6000, 6000], [0, 0, 0, 4800, 4800]), False),
         (trials([3100] * 5, nan, no_quorum_ms=nan), True),
