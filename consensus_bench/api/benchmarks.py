@@ -28,7 +28,7 @@ def compare(
 
     ``scenario`` is a TOML file or a ``Scenario``, and the settings override it. Invalid input raises ``ConfigError``
     before anything runs. Violations are returned in ``violations``, not raised. ``notify`` receives a message if the
-    comparison is unusually large. The result's ``scores`` is the printed table, ``latencies()`` has a row per
+    comparison is unusually large. The result's ``scores`` has every measure, ``latencies()`` has a row per
     operation, and ``plot(name)`` draws a chart.
 
     >>> result = consensus_bench.compare(protocols=["raft", "epaxos"], read_percent=50, clients=1,

@@ -53,7 +53,7 @@ class ComparisonTables(ThroughputTables):
     """The tables of a comparison."""
 
     __slots__ = ()
-    scorecard = _table("The file ``scorecard.csv``, with a row per protocol. ``scores`` has the printed table.")
+    scorecard = _table("The file ``scorecard.csv``, with a row per protocol. ``scores`` has the printed values.")
     scorecard_samples = _table("The scorecard's latencies and recovery times by protocol and seed.")
     summary = _table(
         'Latency and throughput by protocol, seed, site and metric. Rows marked "ALL" pool all seeds or all sites. '

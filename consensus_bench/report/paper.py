@@ -27,7 +27,7 @@ from consensus_bench.report.common.style import (
     save_for_paper,
     small_points,
 )
-from consensus_bench.report.common.whole_figures import DESIGNED_POINTS, magnify
+from consensus_bench.report.common.whole_figures import DESIGNED_POINTS, LEAST_INCHES, magnify
 from consensus_bench.report.compare.plots import figures
 from consensus_bench.report.failover import charts as failover
 from consensus_bench.report.failover.conclusions import fault_table, fault_title
@@ -190,7 +190,8 @@ def _variants(run: Folder, name: str, options: Mapping[str, str]) -> list[dict[s
 def _whole_figure(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) -> RunChart:
     import pandas as pd
 
-    factor = look.font_size / DESIGNED_POINTS
+    least_inches = LEAST_INCHES.get(f"{run.recorded.kind}-{name}", 1.0)
+    factor = min(look.font_size / DESIGNED_POINTS, look.width / least_inches)
     with at_width(look.width / factor):
         draw, caption = run.whole_figures(**options)[name]
         figure = draw()

@@ -10,6 +10,8 @@ if TYPE_CHECKING:
 
 DESIGNED_POINTS: Final = 9
 """The font size for which their layout is made."""
+LEAST_INCHES: Final = {"compare-world": 6.0, "throughput-world": 6.0, "plan-map": 6.0}
+"""The labels of a narrower map would cover it, so they shrink with it."""
 
 
 class WholeFigure(NamedTuple):
@@ -20,9 +22,15 @@ class WholeFigure(NamedTuple):
 
 
 def magnify(figure: Figure, factor: float) -> None:
-    """Scale a finished figure together with its text, so that the text still fits."""
-    from matplotlib.text import Text
+    """Scale a finished figure together with its text and lines, so that the text still fits."""
+    from matplotlib.lines import Line2D
+    from matplotlib.text import Annotation, Text
 
     figure.set_size_inches(factor * figure.get_figwidth(), factor * figure.get_figheight())
     for text in {*figure.findobj(Text)}:
         text.set_fontsize(factor * float(text.get_fontsize()))
+        if isinstance(text, Annotation) and text.arrow_patch:
+            arrow = text.arrow_patch
+            arrow.set(linewidth=factor * arrow.get_linewidth())
+    for line in {*figure.findobj(Line2D)}:
+        line.set(linewidth=factor * line.get_linewidth(), markersize=factor * line.get_markersize())

@@ -30,7 +30,8 @@ def operations_figure(scene: Scene, width: float = 10.0) -> Figure:
     heights = [0.75 + 0.2 * len(panel.lanes) for panel in scene.panels]
     names = {usual: display_name(protocol) for protocol, usual in NAMES.items()}
     with literal_text(RC):
-        figure = new_figure(figsize=(width, 0.8 + sum(heights)), layout="constrained")
+        figure = new_figure(figsize=(width, 0.8 + sum(heights)))
+        figure.set_layout_engine("constrained", w_pad=0.1)
         grid = figure.subplots(len(heights), sharex=True, squeeze=False, height_ratios=heights)
         for axes, panel in zip(grid[:, 0], scene.panels, strict=True):
             axes.set_xlim(start - 0.01 * end, 1.02 * end)

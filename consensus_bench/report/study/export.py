@@ -35,7 +35,10 @@ def plot_caption(found: Curves, labels: Mapping[str, str], notes: Iterable[str])
     selected = [f"{key} = {value_text(value)}" for key, value in spec.where.items()]
     selected += [f"the clients at {spec.site}"] if spec.site else []
     where = f", for {joined(selected)}" if selected else ""
-    shown = f"Shown is {_heading(found, spec.y, labels)}, by {_heading(found, x, labels)}{where}: {found.estimate}"
+    y = _heading(found, spec.y, labels)
+    if spec.y not in labels:
+        y = y[:1].upper() + y[1:]
+    shown = f"{y}, by {_heading(found, x, labels)}{where}: {found.estimate}"
 
     stated = [note.fact for note in as_notes(notes)]
     own = [note.fact.removesuffix(".") for note in as_notes(found.notes) if note.fact not in stated]

@@ -90,6 +90,10 @@ def verdict_map(study: StudyValues) -> Figure | None:
     return figure
 
 
+def _wrapped(text: str, axes: Any) -> str:
+    return filled(text, round(_LINE_CHARACTERS * axes.figure.get_figwidth() / _INCHES[0]))
+
+
 def _cell_of(point: Combination, keys: Sequence[str], ticks: Mapping[str, Sequence[tuple[Any, ...]]]) -> _Cell:
     column, row = (values.index((point[keys.index(key)],)) for key, values in ticks.items())
     return column, row
@@ -113,7 +117,7 @@ def _draw_axes(axes: Any, study: StudyValues, ticks: Mapping[str, Sequence[tuple
     names = [name for name in study.protocols if name in less_tolerant]
     caveat = with_tolerance("The verdicts are by latency", names) if names else ""
     title = f"{fixed_conditions(study.recorded, study.results)} {caveat}".strip()
-    axes.set_title(filled(title, _LINE_CHARACTERS), size="small", color=BOUND)
+    axes.set_title(_wrapped(title, axes), size="small", color=BOUND)
 
 
 def _axis_label(study: StudyValues, key: str) -> str:
@@ -191,7 +195,7 @@ def _draw_regions(axes: Any, cells: Mapping[_Cell, Verdict], regions: Sequence[_
         if not _label(axes, region):
             _label(axes, region._replace(detail=""))
             text = f"{region.title}: {region.detail}" if region.detail else region.title
-            entries.append(Patch(facecolor=region.colour, edgecolor=BOUND, label=filled(text, _LINE_CHARACTERS)))
+            entries.append(Patch(facecolor=region.colour, edgecolor=BOUND, label=_wrapped(text, axes)))
     if unconfirmed:
         entries.append(Patch(label=_UNCONFIRMED, **hatched))
     if len(cells) < columns * rows:
