@@ -126,6 +126,12 @@ def test_each_score(comparison):
         "max_throughput_configured_ops": [10_000, 16_000], "max_throughput_best_ops": [50_000, 80_000],
         "failover_other_sites_ms": [2300, 800], "failover_other_sites_p95_ms": [2570, 1070],
         "failover_contended_ms": [4300, 2800], "failover_crashed_site_ms": [3300, 1800],
+        "in_time_share": [1, 1], "silence_ms": [204, 104], "site_silence_ms": [240, 140], "unanswered": [0, 0],
+        "given_up": [0, 0], "leader_changes": [0, 0], "commit_p90_ms": [229, 129], "execute_p50_ms": [216, 116],
+        "execute_p90_ms": [236, 136], "hot_key_p90_ms": [241, 341], "best_sites_p90_ms": [191, 91],
+        "max_throughput_ops": [10_000, 16_000], "max_throughput_thrifty_ops": [15_000, 24_000],
+        "max_throughput_batched_ops": [40_000, 64_000], "max_throughput_forwarded_ops": [NAN, NAN],
+        "failover_own_workload_ms": [NAN, NAN],
     })  # fmt: skip
 
 
@@ -156,7 +162,9 @@ def test_the_scores_of_reads_writes_and_an_outage(tmp_path):
         "given_up": [5, 0], "execute_mean_ms": [213, 113], "execute_p99_ms": [266, 166],
         "read_p50_ms": [156, 56], "read_mean_ms": [153, 53], "read_p99_ms": [206, 106],
         "write_p50_ms": [246, 146], "write_mean_ms": [243, 143], "write_p99_ms": [296, 196],
-        "staleness_p99_ms": [33, NAN], "peak_ops": [8400, 13_500],
+        "staleness_p99_ms": [33, NAN], "peak_ops": [8400, 13_500], "leader_changes": [NAN, NAN],
+        "execute_p50_ms": [216, 116], "execute_p90_ms": [236, 136], "read_p90_ms": [176, 76],
+        "write_p90_ms": [266, 166],
     })  # fmt: skip
 
 

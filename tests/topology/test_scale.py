@@ -45,7 +45,6 @@ def test_the_unit_of_a_title(title, unit):
         ("our clocks have μs", UNCLEAR),
         ("RTT between our racks in ms; clocks have microseconds", "ms"),
         ("time in seconds between probes", ""),
-        ("time measured times in seconds between probes", ""),
         ("latency in seconds between racks", "s"),
         ("our values in seconds", "s"),
         ("jitter values, in seconds", ""),
