@@ -7,7 +7,7 @@ from typing import Any
 
 from consensus_bench.inputs.disks.query_results import WEEK_QUERY
 from consensus_bench.report.common.formatting import seconds
-from tools.results import worked_capacity, worked_paxos
+from tools.results import worked_capacity, worked_leaderless, worked_paxos
 from tools.results.pages import ROOT, replace_block
 from tools.results.worked_commands import EXAMPLES
 from tools.results.worked_text import item, output_blocks, paragraph, require, stored_table, stored_values
@@ -93,7 +93,7 @@ def _leaderless() -> dict[str, str]:
     )
     decision = (
         "**Here EPaxos is worth it, if the replicas must stay at these sites.** An operation takes "
-        f"{_means(rows['execute'])} on average. A crash needs no election, but still stalls the hot key."
+        f"{_means(rows['execute'])} on average."
     )
     changes = [
         item(f"**Free placement.** At the best sites, they tie ({_means(rows['best_sites'])}), so Raft is enough."),
@@ -112,7 +112,7 @@ def blocks() -> dict[str, dict[str, str]]:
         "etcd-capacity": worked_capacity.texts(),
         "two-data-centres": _consul(),
         "raft-or-multi-paxos": worked_paxos.texts(),
-        "leaderless": _leaderless(),
+        "leaderless": _leaderless() | worked_leaderless.texts(),
     }
     return {f"docs/{page}.md": output_blocks(page) | texts for page, texts in pages.items()}
 

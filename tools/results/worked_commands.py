@@ -101,8 +101,12 @@ def run_and_store(name: str, folder: Path) -> Path:
 
 def run_changed(name: str, case: str, changes: str) -> Path:
     """Run a command with the ``changes`` of one case, and return the folder of its results."""
-    out = f"{name}-{case}"
-    _printed([*arguments(name, changes), "--no-report", "--out", out], RUNS)
+    return run_without_report(arguments(name, changes), f"{name}-{case}")
+
+
+def run_without_report(words: list[str], out: str) -> Path:
+    """Run a command whose output no page shows, and return the folder of its results."""
+    _printed([*words, "--no-report", "--out", out], RUNS)
     return RUNS / out
 
 

@@ -1,0 +1,74 @@
+"""Where EPaxos loses in docs/leaderless.md: the p99 at each site, and the hot key's downtime after each crash."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Final
+
+import pandas as pd
+
+from consensus_bench.report.common.formatting import Places, seconds
+from consensus_bench.report.common.impact import median_trial
+from consensus_bench.report.compare.samples.noise import noisy_ranges
+from consensus_bench.report.compare.samples.summary import sites_of
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.frames import records
+from consensus_bench.report.load import load
+from tools.results.pages import table
+from tools.results.worked_commands import SITES, run_without_report
+from tools.results.worked_text import paragraph, require, stored_table
+
+_TAILS: Final = "compare --protocols raft,epaxos --no-sweeps --runs 15"
+_CRASHES: Final = (
+    "failover --protocols raft,epaxos --conflict 100 --rate 50 --runs 15 --at 2 --client-timeout 500",
+    " ".join(f"--fault crash:{site}" for site in SITES.split(",")),
+)
+
+
+def measure_tails(folder: Path) -> None:
+    run = load(run_without_report(_TAILS.split(), "site-tails"))
+    city = Places(run.recorded).city
+    rows = []
+    for row in records(sites_of(run)):
+        is_noisy = row["protocol"] in noisy_ranges(run, "execute", "p99", row["site"])
+        rows.append((city(row["site"]), row["protocol"], round(row["p99_ms"]), is_noisy))
+    pd.DataFrame(rows, columns=["site", "protocol", "p99_ms", "noisy"]).to_csv(folder / "site_tails.csv", index=False)
+
+
+def measure_crashes(folder: Path) -> None:
+    run = FailoverResults(run_without_report(" ".join(_CRASHES).split(), "each-crash"))
+    trials = run.trials.query("site == 'ALL'")[["fault", "protocol", "seed", "other_sites_ms"]]
+    trials = trials.assign(at_leader=trials["fault"] == f"crash:{run.recorded.leaders['raft']}")
+    trials.to_csv(folder / "each_crash.csv", index=False, float_format="%.0f")
+
+
+def _tails() -> str:
+    rows = stored_table("site_tails")
+    ms = rows.pivot(index="site", columns="protocol", values="p99_ms")
+    behind = (ms["epaxos"] > ms["raft"]).sum()
+    require(behind > len(ms) / 2, "EPaxos has the higher p99 at most sites")
+
+    rows["cell"] = rows["noisy"].map({True: "~", False: ""}) + rows["p99_ms"].astype(str)
+    cells = rows.pivot(index="site", columns="protocol", values="cell").loc[rows["site"].unique(), ["raft", "epaxos"]]
+    finding = f"At the default load, EPaxos' p99 is higher at {behind} of {len(ms)} sites (`{_TAILS}`):"
+    return f"{paragraph(finding)}\n\n{table(['p99, ms', 'Raft', 'EPaxos'], [*cells.itertuples()])}"
+
+
+def _crashes() -> str:
+    trials = stored_table("each_crash")
+    of_followers = trials.query("protocol == 'raft' and not at_leader")["other_sites_ms"]
+    require(not of_followers.any(), "a follower's crash does not stop Raft")
+    by_fault = trials.query("protocol == 'epaxos'").groupby("fault")["other_sites_ms"].agg(median_trial)
+    require(by_fault.all(), "any replica's crash can stall EPaxos' hot key")
+
+    medians = trials.groupby(["at_leader", "protocol"])["other_sites_ms"].agg(median_trial)
+    rows = []
+    for at_leader, label in ((True, "Raft's leader site crashes"), (False, "Another site crashes")):
+        rows.append([label, *(seconds(ms) if ms else "none" for ms in medians[at_leader][["raft", "epaxos"]])])
+    command = " \\\n        ".join(_CRASHES)
+    return f"    consensus-bench {command}\n\n{table(['Median downtime at surviving sites', 'Raft', 'EPaxos'], rows)}"
+
+
+def texts() -> dict[str, str]:
+    """Return the generated texts by the name of their block."""
+    return {"tails": _tails(), "crashes": _crashes()}
