@@ -53,8 +53,8 @@ class Table(msgspec.Struct, frozen=True):
     def marked(self, row: int, column: int, cell: str) -> list[tuple[str, bool]]:
         """Split ``cell``, which is at that position, into pieces of text, each with whether it is a best value."""
         has_pairs = self.pairs or any(position for _, _, position in self.best)
-        pieces = re.split("( / )", cell) if has_pairs else [cell]
-        return [(text, (row, column, index / 2) in self.best) for index, text in enumerate(pieces)]
+        pieces = re.split(r"( / | \([^()]*\)$)", cell) if has_pairs else [cell]
+        return [(text, (row, column, index / 2) in self.best) for index, text in enumerate(pieces) if text or not index]
 
     @property
     def marked_footnote(self) -> str:

@@ -51,7 +51,7 @@ AVERAGED: Final = "mean_ms"
 _LEAST_CONFIRMED_GAP: Final = 0.01
 """This is below ``TIE``, because a grid that was refined around a crossover has only small gaps."""
 _NAME_CHARACTERS: Final = 22
-_UNJOINED: Final = {"ls": "", "clip_on": False}
+_UNJOINED: Final = {"ls": ""}
 """Names have no distances, so a line between them would show a slope that was not measured."""
 _NAMES: Final = {
     "mean_ms": "mean response time", "p50_ms": "median response time", "p90_ms": "p90 response time",
@@ -381,10 +381,12 @@ class Curves(NamedTuple):
                 xs = [at.mean for at in known.values()]
                 x_errors = error_bars(known.values())
             name = labels.get(line, _wrapped(self.line(line).shown, line_chars))
-            axes.errorbar(
+            bars = axes.errorbar(
                 xs, [value.mean for value in finite.values()], error_bars(finite.values()), x_errors,
                 label=name, capsize=2, **styles[self.line(line)] | {"lw": 1.2} | (_UNJOINED if names else {}),
             )  # fmt: skip
+            if any(value.mean == 0 for value in finite.values()):  # the axis would hide half of its marker
+                bars.lines[0].set_clip_on(False)
         if spec.ratio_to:
             axes.axhline(1, color=BOUND, lw=0.8)
         x_name = self.across.spec.y if self.across else spec.x

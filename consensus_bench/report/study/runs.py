@@ -197,7 +197,8 @@ class StudyRuns(Folder):
     @cached_property
     def runs(self) -> dict[Measure, dict[Combination, dict[str, dict[int, float]]]]:
         """The values of the first two metrics and the ``disturbances``, by combination, protocol and seed."""
-        ranked = dict.fromkeys([*self.measures[:2], *self.disturbances])
+        has_room_for_tail = AVAILABILITY in self.measures and len(self.keys) == 1
+        ranked = dict.fromkeys([*self.measures[: 3 if has_room_for_tail else 2], *self.disturbances])
         found = {measure: self.by_seed(measure) for measure in ranked if measure.column in self.results}
         return {measure: values for measure, values in found.items() if values}
 

@@ -45,7 +45,9 @@ def summary(study: StudyValues) -> list[str]:
     doubts = [*_possible_costs(grid, answers), *tail_notes(study)]
     causes = [*_timeouts(study), *_causes(study, answers)]
     caveats = dict.fromkeys(caveat for answer in answers.values() for caveat in answer.caveats)
-    return [*trial_notes(study), *_saturation(study), *claims, *doubts, *causes, *caveats]
+    has_backlog = any(rows["end_state"].eq("backlogged").any() for rows in study.whole_trials.values())
+    findings = [*trial_notes(study), *claims] if has_backlog else [*claims, *trial_notes(study)]
+    return [*_saturation(study), *findings, *doubts, *causes, *caveats]
 
 
 def _tie_clause(study: StudyValues, tied: _Leaders, statistics: str) -> str:

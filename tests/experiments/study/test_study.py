@@ -41,7 +41,7 @@ from consensus_bench.experiments.metrics.intervals import MIN_RUNS, interval
 from consensus_bench.experiments.runs.checkpoints import write_manifest
 from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.run_folder import Interrupted
-from consensus_bench.experiments.runs.tables import SUMMARY
+from consensus_bench.experiments.runs.tables import PER_COMMIT, SUMMARY
 from consensus_bench.experiments.study.dask_executor import Cluster
 from consensus_bench.experiments.study.grid import combinations, parse_lines, parse_vary, setups
 from consensus_bench.experiments.study.run import run_study
@@ -87,6 +87,7 @@ def test_a_row_for_each_combination_protocol_seed_site_and_metric(reference: Run
         "tolerated_failures",
         "leader_changes",
         "below_lower_bound",
+        *PER_COMMIT,
     )
     assert not frame.duplicated(["clients", "raft.batch_size", "protocol", "seed", "site", "metric"]).any()
     assert len(frame) == 2 * 2 * 2 * 2 * (len(SITES) + 1) * 2

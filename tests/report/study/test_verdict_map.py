@@ -245,6 +245,7 @@ def test_cells_have_the_tail_that_decided_and_each_lead_in_bold(tmp_path):
     table = found.brief().table
     assert table.rows == [["1", "200 / 300 ms", "90 / 500 ms"], ["2", "200 / 300 ms", "90 / ~200 ms"]]
     assert table.best == {(0, 2, 0), (0, 1, 1), (1, 2, 0)}
+    assert [text for text, is_bold in table.marked(0, 1, "200 / 300 ms (99%)") if is_bold] == ["300 ms"]
 
 
 def test_a_number_goes_on_the_x_axis_although_a_name_changes_the_ranking(tmp_path):
