@@ -307,7 +307,9 @@ def _isolation(run: FailoverResults, fault: str, left_out: list[str]) -> list[st
     """Say if sites waited for their links to heal and, unless the verdict does, how long the others were down."""
     rows = compared_trials(run, fault)
     rows = rows[~rows["protocol"].isin(left_out) & (rows["site"] != ALL)]
-    if run.definition(fault).kind == "partition" and has_measured_causes(rows):
+    if has_measured_causes(rows):
+        if run.definition(fault).kind != "partition":  # a gap may end with a slow or lossy link by coincidence
+            return []
         rows = rows.assign(until_healed=rows["until_healed"].mask(lacks_quorum(rows), 1))
     by_protocol = worst_per_trial(rows, "downtime_ms").groupby("protocol")["until_healed"].mean()
     protocols = [name for name in run.protocols if by_protocol.get(name, 0) > 0.5]
