@@ -11,10 +11,11 @@ from consensus_bench.experiments.runs.run_folder import DEVIATION_FILE
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest, RecordedLive
 from consensus_bench.report.common.formatting import Places, display_name
-from consensus_bench.report.common.notes import Note, as_notes
+from consensus_bench.report.common.live_notes import MIN_TRIALS as MIN_TRIALS
+from consensus_bench.report.common.live_notes import busy_warning as busy_warning
+from consensus_bench.report.common.live_notes import live_notes
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 
-MIN_TRIALS: Final = 20
 _QUANTITIES: Final = {"detect": "time to detect", "elect": "time to first commit", "unavailable": "downtime"}
 
 
@@ -45,31 +46,6 @@ def _errors(live: RecordedLive) -> Counter[tuple[str, str]]:
     for run in live.load.values():
         found.update({(run.protocol, message): count for message, count in run.errors.items()})
     return found
-
-
-def busy_warning(manifest: AnyManifest) -> str:
-    """Return a warning if the host was overloaded during any run."""
-    live = Manifest.of(manifest).live
-    runs = list(live.load.values()) if live else []
-    busy = [run for run in runs if run.busy]
-    if not busy:
-        return ""
-    lag = max(run.timer_lag_ms for run in busy)
-    cpu = max(run.cpu_share for run in busy)
-    fact = (
-        f"the host was too busy in {len(busy)} of {len(runs)} runs (CPU up to {cpu:.0%}, p90 timer lag up to "
-        f"{lag:.1f} ms), so measured times may be too high."
-    )
-    return Note(fact, "Stop other programs, or reduce --clients, --rate or --jobs")
-
-
-def live_notes(manifest: Manifest) -> list[Note]:
-    """Say what makes the measurements of a live run doubtful."""
-    notes = [Note(f"Warning: {busy.fact}", f"{busy.advice}.") for busy in as_notes([busy_warning(manifest)])]
-    if manifest.live and manifest.kind == "failover" and len(manifest.seeds) < MIN_TRIALS:
-        fact = "Timeouts are random, so these trials are too few to compare medians."
-        notes.append(Note(fact, f"use --runs {MIN_TRIALS} or more."))
-    return notes
 
 
 def _text(manifest: Manifest, live: RecordedLive) -> list[str]:

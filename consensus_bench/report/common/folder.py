@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.limits import limit_sections
+from consensus_bench.report.common.live_notes import live_notes
 from consensus_bench.report.common.notes import Note, as_notes, notes_among
 from consensus_bench.report.common.page import WIDTH, Section, print_section, section_html
 from consensus_bench.report.common.style import PANEL, RC, legend_above, literal_text, svg
 from consensus_bench.report.common.whole_figures import WholeFigure
-from consensus_bench.report.live import live_notes
 from consensus_bench.report.memo import remembering
 
 if TYPE_CHECKING:
