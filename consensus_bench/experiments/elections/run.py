@@ -135,7 +135,7 @@ def _run(
     def do(parts: Checkpoints[Times]) -> Done:
         trials = [chunk.weight for chunk in chunks if not parts.holds(chunk)]
         if notify and len(trials) > 1:
-            announce(notify, trials, _seconds_per_trial(prepared), jobs, ["fewer --trials"])
+            announce(notify, trials, _seconds_per_trial(prepared), jobs, ["fewer --runs"])
         return run_tasks([chunks], _run_chunk, jobs, progress, write, parts)
 
     return run_in_folder("elections", prepared.identity, code, Times, do, out, (*ELECTION_FILES, SCENARIO_FILE))

@@ -58,7 +58,7 @@ def test_more_processes_do_not_shorten_the_longest_task():
         ("failover", data_with(rate=600, duration=None, warmup=None, seeds=None), 11, ["--runs"]),
         # The pilots have 9,000 operations, and 2.5 probes of 6 s have 1,000 ops/s.
         ("throughput", data_with(profile={"execute_us": 1000}, duration=6), 4, []),
-        ("elections", {"trials": 3000}, 5, ["--trials"]),
+        ("elections", {"trials": 3000}, 5, ["--runs"]),
     ],
 )
 def test_each_command_names_the_flags_that_would_shorten_it(kind, settings, expected, flags, tmp_path):
