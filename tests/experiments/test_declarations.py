@@ -123,4 +123,4 @@ def test_a_study_names_no_winner_without_its_tolerance(tmp_path):
     study = StudyReport(tmp_path / "run")
     assert study.tolerates == {(1,): {"raft": 2, "atlas": 1}, (2,): {"raft": 2, "atlas": 2}}
     assert [row[-1] for row in study.brief().table.rows] == ["2 / 1", "2 / 2"]
-    assert study.answer()[0].endswith("with atlas.f of 1, but Atlas tolerates fewer failures.")
+    assert study.answer()[0].endswith("in 1 of 2 combinations, but Atlas tolerates fewer failures.")

@@ -136,7 +136,7 @@ def test_a_study_plots_every_column_of_its_scores_with_its_value():
     study = StudyReport(RESULTS / "break-even")
     for name, values in study.scores.items():
         points = consensus_bench.plot(study.folder, "conflict", y=name, where={"clients": 10}).points
-        expected = values.xs(10, level="clients").reorder_levels(["protocol", "conflict"])
+        expected = values.dropna().xs(10, level="clients").reorder_levels(["protocol", "conflict"])
         assert dict(points.set_index(["line", "conflict"])[name]) == pytest.approx(dict(expected)), name
 
 
@@ -194,3 +194,9 @@ def test_a_figure_that_is_too_narrow_gets_one_warning_that_names_the_flag(width,
     style.save_for_paper(figure, tmp_path / "chart")
     assert ["--width" in text for text in said] == [True] * count
     assert not [each for each in recwarn if "layout" in str(each.message)]
+
+
+def test_a_wrapped_cell_keeps_its_parentheses_out_of_the_bold_value():
+    table = Table("", ["", "a"], [["x", f"171 / 295 ms ({'word ' * 60}end)"]], best=frozenset({(0, 1, 1)}))
+    text = tabular(table, [])
+    assert r"171 / \\ \textbf{295 ms}" in text and text.count("word") == 60

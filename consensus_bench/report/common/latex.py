@@ -152,11 +152,13 @@ def _cell(table: Table, number: int, row: Sequence[str], column: int, width: flo
     if _width(text.strip(), is_math) <= room + 1e-6:
         return "\\quad " * indent + "".join(marked(*each) for each in pieces)
 
-    values = (
-        " \\\\ ".join(marked(line, is_best) for line in _wrapped(piece, room, is_math))
-        for piece, is_best in pieces[::2]
-    )
-    stack = " / \\\\ ".join(values)
+    lines: list[str] = []
+    for piece, is_best in pieces:
+        if piece == " / " and lines:
+            lines[-1] += " /"
+        else:
+            lines += [marked(line, is_best) for line in _wrapped(piece.strip(), room, is_math)]
+    stack = " \\\\ ".join(lines)
     place = "b" if number < 0 else "t"
     return "\\quad " * indent + f"\\begin{{tabular}}[{place}]{{@{{}}{side}@{{}}}}{stack}\\end{{tabular}}"
 
