@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import known_runs as known
 import pandas as pd
 import pytest
 from msgspec.structs import replace
@@ -75,3 +76,11 @@ def test_the_published_order_gets_no_line():
 @remembering()
 def test_the_lead_of_the_default_comparison_has_the_line_as_a_note():
     assert [(note.kind, note.metric) for note in maximum_answer(load(REFERENCE)).notes] == [("caveat", "throughput")]
+
+
+@pytest.mark.parametrize(("conflict", "count"), [(2.0, 1), (0.0, 0)])
+def test_a_search_has_the_line_only_with_a_hot_key(tmp_path, conflict, count):
+    options = {"epaxos": known.OPTIONS | {"execution_order": "pairwise", "rules": "sosp13"}}
+    run = known.write(tmp_path, [known.throughput], kind="throughput", options=options, workload={"conflict": conflict})
+    [answer] = run.winners
+    assert (answer["winners"], len(answer["caveats"])) == (["epaxos"], count)
