@@ -43,7 +43,7 @@ def combination(options: Mapping[str, Any], faults: Iterable[Fault], varied: Col
     """Classify a scenario's options, such as ``thrifty=true`` or ``batch_size>1``, and its faults."""
     settings = []
     for name, value in sorted(options.items()):
-        if name in _THRESHOLDS and name not in varied:
+        if name in _THRESHOLDS and name not in varied and isinstance(value, int | float):
             settings.append(f"{name}{'>' if value > _THRESHOLDS[name] else '<='}{_THRESHOLDS[name]}")
         elif name in ROLES:
             settings.append(f"{name}={'some' if value else 'none'}")

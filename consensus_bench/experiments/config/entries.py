@@ -11,6 +11,7 @@ from typing import Any, Literal, get_args, get_origin
 import msgspec
 
 from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import (
     GROUPED,
     display_name,
@@ -198,12 +199,12 @@ def _fastest_reads(protocol: type[Replica], options: dict[str, Any], size: int) 
     defaults = default_values(protocol)
     for mode in _FASTEST_READS:
         chosen: dict[str, Any] = {"reads": mode}
-        if defaults.get("one_read_batch"):
+        if option_value(defaults, "one_read_batch", False):
             chosen["one_read_batch"] = False  # waiting for the batch in flight can take longer than the log
         with suppress(ConfigError):
             make_options(protocol, options | chosen, size)
             return chosen
-    return {"reads": str(defaults.get("reads"))}
+    return {"reads": defaults.get("reads", "log")}
 
 
 def _other_setting(scenario: Scenario, name: str) -> str:

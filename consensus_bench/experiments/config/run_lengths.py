@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.config.rates import leader_capacity, longest_round_s
 from consensus_bench.experiments.config.resolve import network_and_entries
 from consensus_bench.experiments.config.scenario import Scenario
@@ -92,7 +93,7 @@ def _round_s(scenario: Scenario) -> float:
         return math.inf
 
     workload = scenario.workload
-    waits_ms: float = workload.think_ms + max(getattr(each, "batch_ms", 0.0) for each in options)
+    waits_ms: float = workload.think_ms + max(option_value(each, "batch_ms", 0.0) for each in options)
     capacity = leader_capacity(profile, len(geography.replicas), workload.size) or math.inf
     queueing_s = workload.clients * len(geography.clients) / capacity
     return max(longest_round_s(geography, profile) + waits_ms / 1000, queueing_s)

@@ -9,7 +9,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.options import accepted_options
+from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 from consensus_bench.experiments.config.contradictions import warn_of_contradictions
 from consensus_bench.experiments.config.toml import to_toml
@@ -99,7 +99,7 @@ def scenario_text(prepared: Prepared) -> str:
 
 def _departure(e: Elections, options: dict[str, Any]) -> str:
     """Name the options of a preset or of the user that the trials do not honour, or return ""."""
-    missing = [name for name in _NEED_OLD_LEADER if options.get(name)]
+    missing = [name for name in _NEED_OLD_LEADER if option_value(options, name, False)]
     if e.protocol in _PRESETS:
         missing += [name for name in BASIC if not options[name]]
     if not missing:
