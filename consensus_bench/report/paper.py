@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.output import check_output, writing
+from consensus_bench.report.common.conditions import fault_lines
 from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.formatting import filled, renamed
+from consensus_bench.report.common.formatting import Places, filled, renamed
 from consensus_bench.report.common.latex import WithMath, needs_both_columns, tabular, write_caption, write_tex
 from consensus_bench.report.common.notes import facts
 from consensus_bench.report.common.page import Table
@@ -235,7 +236,10 @@ def _chart_notes(run: Folder, name: str, fault: str) -> list[str]:
     if isinstance(run, StudyReport):  # it has no main table to state the setup
         return [*run.setup_lines(), *run.notes]
     metrics = [_METRICS.get(name, "latency")] if isinstance(run, ComparisonRun) else []
-    return [note for note in run.notes if note.concerns(*metrics, fault=fault)]
+    notes = [note for note in run.notes if note.concerns(*metrics, fault=fault)]
+    if isinstance(run, figures.RunWithFigures):  # its notes refer to the faults
+        return [*fault_lines(run.recorded.settings, Places(run.recorded).city), *notes]
+    return [*notes]
 
 
 def _widen_solid_line(axes: Any) -> None:

@@ -9,6 +9,9 @@ from released import invoke
 import consensus_bench
 from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
 
 SOURCE = """
 import msgspec
@@ -35,6 +38,10 @@ def spec(request, tmp_path):
     base = (Path(__file__).parents[2] / "docs/examples/mini_raft.py").read_text()
     (tmp_path / "mine.py").write_text(base + SOURCE.format(declaration=request.param))
     return f"{tmp_path}/mine.py:Mine"
+
+
+def test_a_default_comparison_can_be_planned(spec):
+    assert plan(prepare(make_scenario({"protocols": [spec], "sites": "us-east-1a,us-east-1b,us-east-1c"})))
 
 
 def test_unused_options_do_not_change_a_failover(spec, tmp_path):

@@ -51,13 +51,13 @@ def test_plot_accepts_every_figure_of_the_report(kind, tmp_path, monkeypatch):
 @pytest.mark.slow
 def test_a_studys_map_and_curves_carry_its_notes(tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
-    vary = {"conflict": [0, 100], "clients": [2, 3]}
+    vary = {"conflict": [0, 100], "clients": [8, 9]}
     fault = "slow-cpu:all@0,factor=2"
     study = consensus_bench.study(
-        vary, protocols="raft,epaxos", duration=3, faults=[fault], out=tmp_path / "s", **SMALL
+        vary, protocols="raft,epaxos", duration=5, faults=[fault], out=tmp_path / "s", **SMALL
     )
     found = exported(study, [path.stem for path in study.folder.glob("figures/*.svg")], tmp_path / "paper")
-    curves = consensus_bench.plot(study, "conflict", where={"clients": 2}, out=tmp_path / "curves")
+    curves = consensus_bench.plot(study, "conflict", where={"clients": 8}, out=tmp_path / "curves")
 
     assert study.notes
     for caption in (found.charts["study-map"].caption, curves.caption):

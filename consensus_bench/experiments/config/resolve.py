@@ -346,7 +346,7 @@ def _lease_reads(scenario: Scenario, entries: Sequence[ProtocolEntry], reads: fl
     """The share of lease reads for which to place the leader. Only ``--read-by best`` moves it for them."""
     is_best = scenario.options.get("*", {}).get("reads") == BEST_READS
     with_leader = [entry for entry in entries if entry.protocol.has_leader and entry.options.get("leaders") != "home"]
-    return reads if is_best and {entry.options.get("reads") for entry in with_leader} == {"lease"} else 0.0
+    return reads if is_best and {str(entry.options.get("reads")) for entry in with_leader} == {"lease"} else 0.0
 
 
 def _as_given(scenario: Scenario, entry: ProtocolEntry, named: Roles) -> dict[str, Any]:
