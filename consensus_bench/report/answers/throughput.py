@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
 from consensus_bench.report.answers.answer import names_of, with_verb, without_ranking
@@ -59,10 +59,14 @@ def batching_condition(batch_sizes: Iterable[int | None]) -> str:
     return "Without batching" if sizes == {1} else _THESE_OPTIONS
 
 
-def target_verdict(decision: Decision) -> str:
-    """Say who meets a latency target at the highest load. A ratio would swing with the slightest change of target."""
+def target_verdict(decision: Decision, rough: Collection[str] = ()) -> str:
+    """Say who meets a latency target at the highest load. A ratio would swing with the slightest change of target.
+
+    The loads of the ``rough`` protocols are marked.
+    """
     if not decision.winners:
-        return maximum_verdict(decision)
+        marked = {decision.values["maximum"][name] for name in rough}
+        return maximum_verdict(decision, lambda ops: ("~" if ops in marked else "") + searched_rate(ops))
     return f"With these options, {with_verb(decision.winners, 'meets', 'meet')} the target at the highest load."
 
 
