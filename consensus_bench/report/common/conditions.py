@@ -15,7 +15,7 @@ from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.failover.trial import fault_name
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
 from consensus_bench.report.common.formatting import Places, display_name, joined, plural
-from consensus_bench.report.common.notes import condition
+from consensus_bench.report.common.notes import as_notes
 from consensus_bench.report.common.scenario_rows import fault_text
 from consensus_bench.report.common.site_names import (
     Named,
@@ -67,7 +67,8 @@ def _fault_conditions(manifest: Manifest, has_faults: bool) -> list[str]:
         sentences.append(f"The client timeout is {manifest.settings['client_timeout_ms'] / 1000:g} s.")
     if manifest.has_leader and manifest.settings.get("leader") == "none":
         sentences.append("Chance picks the first leader.")
-    return [condition(" ".join(sentences))] if sentences else []
+    metric = "latency" if has_faults and manifest.crash else ""  # crash trials have their own fault and timeout
+    return [*as_notes([" ".join(sentences)], "condition", metric)]
 
 
 def _durations(manifest: Manifest) -> list[str]:
