@@ -23,14 +23,22 @@ class WholeFigure(NamedTuple):
 
 def magnify(figure: Figure, factor: float) -> None:
     """Scale a finished figure together with its text and lines, so that the text still fits."""
+    from matplotlib.axis import Axis
     from matplotlib.lines import Line2D
     from matplotlib.text import Annotation, Text
 
     figure.set_size_inches(factor * figure.get_figwidth(), factor * figure.get_figheight())
     for text in {*figure.findobj(Text)}:
         text.set_fontsize(factor * float(text.get_fontsize()))
+        if isinstance(text, Annotation) and text.anncoords == "offset points":
+            text.xyann = (factor * text.xyann[0], factor * text.xyann[1])
         if isinstance(text, Annotation) and text.arrow_patch:
             arrow = text.arrow_patch
             arrow.set(linewidth=factor * arrow.get_linewidth())
+
+    for axis in {*figure.findobj(Axis)}:
+        axis.labelpad *= factor
+        for tick in axis.get_major_ticks(1):
+            axis.set_tick_params(pad=factor * tick.get_pad())
     for line in {*figure.findobj(Line2D)}:
         line.set(linewidth=factor * line.get_linewidth(), markersize=factor * line.get_markersize())
