@@ -6,6 +6,7 @@ import run_folder
 from msgspec.structs import replace
 
 from consensus_bench.report.compare.samples.decisions import choice_decision, throughput_decision
+from consensus_bench.report.compare.text.throughput_answer import maximum_answer
 from consensus_bench.report.load import load
 
 
@@ -42,3 +43,15 @@ def test_a_protocol_without_batching_meets_unbatched_rivals(run, is_chosen, riva
 def test_a_preset_is_not_ranked_against_a_protocol_without_batching(run):
     searched(run, ("raft", 100, 1, 81), ("epaxos", 1, 1, 21), protocols=["raft=raft-etcd", "epaxos"])
     assert throughput_decision(run).kind == "not ranked"
+
+
+@pytest.mark.parametrize(("thrifty_ops", "exceptions"), [(15, 0), (20, 1), (30, 1)])
+def test_an_unbatched_lead_has_an_exception_if_thrifty_quorums_end_it(run, thrifty_ops, exceptions):
+    searched(run, ("raft", 1, 0, thrifty_ops), ("raft", 1, 1, 14), ("raft", 100, 0, 90), ("epaxos", 1, 1, 20))
+    run.capacity.loc[0, "variant"] = "thrifty"
+    answer = maximum_answer(run)
+    assert (answer.winners, answer.where, len(answer.exceptions)) == (
+        ("epaxos",),
+        {"options": "configured"},
+        exceptions,
+    )

@@ -21,6 +21,7 @@ from consensus_bench.report.compare.samples.decisions import (
 )
 from consensus_bench.report.compare.samples.option_choices import (
     Choice,
+    backfires,
     by_cpu_cost,
     followers_batch,
     searches_by_choice,
@@ -68,7 +69,7 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
     causes = _causes(run, printed_maxima(run, best=is_about_best))
     exceptions = (_conditional_verdict(run, choice, choice_decision(run, choice)),) if choice else ()
-    limits = (*exceptions, *_doubts(run))
+    limits = (*exceptions, *_with_thrifty(run, decision), *_doubts(run))
     options = "configured" if lacks_batched_rival(run) else "best"
     return Answer("throughput", decision, text, {"options": options}, causes, limits, caveats, cited)
 
@@ -90,6 +91,18 @@ def _end_of_lead(run: ComparisonFolder, choice: Choice) -> str:
         is_ended_by_thrifty = choice == "unbatched" and _has_no_winner(run, "thrifty")
         when = "With batching or thrifty quorums" if is_ended_by_thrifty else "With batching"
     return f"{when}, no protocol clearly leads."
+
+
+def _with_thrifty(run: ComparisonFolder, decision: Decision) -> tuple[str, ...]:
+    """A verdict that leaves batching out must still say if thrifty quorums change it."""
+    if not lacks_batched_rival(run) or not decision.ranked or backfires(run, "thrifty"):
+        return ()
+    thrifty = choice_decision(run, "thrifty")
+    if thrifty.winners == decision.winners:
+        return ()
+    if thrifty.winners:
+        return (_conditional_verdict(run, "thrifty", thrifty),)
+    return ("With thrifty quorums, no protocol clearly leads.",)
 
 
 def _has_no_winner(run: ComparisonFolder, choice: Choice) -> bool:
