@@ -10,8 +10,9 @@ if TYPE_CHECKING:
 
 DESIGNED_POINTS: Final = 9
 """The font size for which their layout is made."""
-LEAST_INCHES: Final = {"compare-world": 6.0, "throughput-world": 6.0, "plan-map": 6.0}
+LEAST_INCHES: Final = {"compare-world": 7.5, "throughput-world": 7.5, "plan-map": 7.5}
 """The labels of a narrower map would cover it, so they shrink with it."""
+_TICK_PAD_POINTS: Final = 3.5
 
 
 class WholeFigure(NamedTuple):
@@ -38,7 +39,6 @@ def magnify(figure: Figure, factor: float) -> None:
 
     for axis in {*figure.findobj(Axis)}:
         axis.labelpad *= factor
-        for tick in axis.get_major_ticks(1):
-            axis.set_tick_params(pad=factor * tick.get_pad())
+        axis.set_tick_params(pad=factor * _TICK_PAD_POINTS)
     for line in {*figure.findobj(Line2D)}:
         line.set(linewidth=factor * line.get_linewidth(), markersize=factor * line.get_markersize())
