@@ -6,8 +6,9 @@ from msgspec.structs import replace
 from consensus_bench.contract import PropertyViolated
 from consensus_bench.experiments.failover.retry_waits import with_retry_waits
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.failover.trial import run_trial, trials, world_of
 from consensus_bench.simulation.clients import Population
+from consensus_bench.simulation.faults.causes import QuorumLog
 
 A, B, C = SITES = ("us-east-1a", "us-east-1b", "us-east-1c")
 GIVEN = {"sites": SITES, "leader": A, "seeds": 1, "at": 1.2, "duration": 7, "workload": {"clients": 1, "think_ms": 100}}
@@ -30,12 +31,23 @@ def repeated(trial):
         (f"crash:{B},{C}", [800, 800, 800]),
         ("stalling-disk:all", [800, 800, 800]),
         (f"partition:{C}|*", [0, 0, 800]),
-        ("flapping:all,period=1s", [500, 500, 500]),
     ],
 )
 def test_a_site_has_no_quorum_while_the_fault_takes_it_away(fault, lost_ms):
     result, _ = run_trial(planned(fault, restart_after=0.8, duration=4), lambda: False)
     assert [*result.cost.no_quorum_ms.values()] == pytest.approx(lost_ms, abs=110)
+
+
+def test_flapping_links_take_the_quorum_away_only_while_they_are_cut():
+    world = world_of(planned("flapping:all,period=1s", restart_after=1.8, duration=4.5))
+    quorums = QuorumLog(world, world.injector)
+    world.run()
+    assert quorums.lost_ns(A, range(world.stop_ns)) == 2 * 500_000_000
+
+
+def test_a_request_in_flight_at_the_fault_gets_the_short_timeout_too():
+    impact = repeated(planned("crash-leader", workload={"clients": 1}, local_rtt_ms=0.1, zone_rtt_ms=60)).cost
+    assert impact.retry_wait_ms[A] == pytest.approx(3000 - impact.elect_ms, abs=200)
 
 
 def test_a_leaderless_site_saves_the_difference_of_the_timeouts():
