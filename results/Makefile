@@ -11,7 +11,7 @@ EACH_RELEASE := reference notebook plan reproduce failover reads groups protecti
 	map worked
 # These take hours, or measure real systems. They keep the version that measured them.
 DATED := break-even live speed soak track-record explored state-counts libraries hashicorp sensitivity capacity \
-	sustained needless-elections
+	sustained needless-elections calibration
 RESULTS := $(EACH_RELEASE) $(DATED)
 
 .PHONY: results release-results outdated elections quepaxa throughput conflicts $(RESULTS)
@@ -148,6 +148,10 @@ hashicorp: $(STAMP) ## raft-hashicorp against hashicorp/raft (needs Go)
 
 sensitivity: $(STAMP) ## The scorecard under other settings, with its verdicts in docs/measures.md
 	$(GENERATE).sensitivity $(ARGS)
+	$(RECORD)
+
+calibration: $(STAMP) ## The error rates of the rankings, with their table in docs/measures.md
+	$(GENERATE).calibration $(ARGS)
 	$(RECORD)
 
 capacity: $(STAMP) ## The accuracy of the throughput search

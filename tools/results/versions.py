@@ -51,6 +51,7 @@ BLOCKS: Final = {
     ("docs/validation.md", "accuracy"): _ACCURACY,
     ("docs/validation.md", "live"): ("live",),
     ("docs/measures.md", "sensitivity"): ("sensitivity",),
+    ("docs/measures.md", "calibration"): ("calibration",),
 }
 """The tables elsewhere that use a result which is not regenerated for each release, with all the results they use."""
 _STAMP: Final = r"(?:\n\nMeasured with versions? .*)?"

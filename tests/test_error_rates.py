@@ -1,0 +1,28 @@
+"""The result ``calibration`` counts what its table says."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from consensus_bench.report.winners.throughput import Capacity
+from tools.results import calibration
+from tools.results.pages import ROOT
+
+
+def test_the_table_matches_its_csv_file(tmp_path):
+    page = Path(shutil.copy(ROOT / "docs/measures.md", tmp_path))
+    calibration.render(page)
+    assert page.read_bytes() == (ROOT / "docs/measures.md").read_bytes()
+
+
+@pytest.mark.parametrize(("difference", "found"), [(0, 4), (0.1, 4), (0.6, 6)])
+def test_an_outlier_wins_falsely_and_hides_a_difference(difference, found):
+    pool = [Capacity(ops, ops, ops) for ops in (100, 100, 200)]
+    winners = calibration.throughput_winners(pool, 0.05, difference)
+    assert calibration.counted(winners, differ=difference > 0) == {"experiments": 6, "found": found}
+
+
+def test_a_longer_tail_keeps_the_median():
+    times = calibration.with_longer_tail(range(1, 101), 0.2)
+    assert (times[0], times[49], times[94]) == (1, 50, 114)
