@@ -45,9 +45,11 @@ def varied_faults(data: Mapping[str, Any], point: Mapping[str, Any], *, is_trial
             raise ConfigError(f"vary {key}: the fault has no such parameter{hint}")
         if key.endswith("_ms") and isinstance(point[key], str):
             raise ConfigError(f"vary {key}: give numbers without a unit, as in 0,5,10")
+        if key == "fault.rate" and isinstance(point[key], str):
+            raise ConfigError(f"vary {key}: give fractions, as in 0,0.01,0.05")
 
     changed = [_with_parameters(fault, point) for fault in faults]
-    return [fault_line(fault) for fault in changed if is_trial or not _does_nothing(fault)]
+    return [fault_line(fault) for fault in changed if is_trial or not _is_switched_off(fault, point)]
 
 
 def _with_parameters(fault: Fault, point: Mapping[str, Any]) -> Fault:
@@ -58,8 +60,11 @@ def _with_parameters(fault: Fault, point: Mapping[str, Any]) -> Fault:
     return parse_fault(table)
 
 
-def _does_nothing(fault: Fault) -> bool:
+def _is_switched_off(fault: Fault, point: Mapping[str, Any]) -> bool:
+    """Whether a varied value leaves ``fault`` without an effect. A fixed value that does so is an error."""
+    varied = {name for key, name in fields_by_key(fault).items() if key in point}
     values = msgspec.structs.asdict(fault)
     values |= {name: fault.time_ns(name) for name in TIMES if values.get(name)}
-    is_zero = any(values.get(name) == 0 for name in ("rate", "ppm", "offset", "duration"))
-    return is_zero or (values.get("factor") == 1 and not values.get("delay"))
+    if varied & {"factor", "delay"} and values.get("factor") == 1 and not values.get("delay"):
+        return True
+    return any(values[name] == 0 for name in varied & {"rate", "ppm", "offset", "duration"})

@@ -42,6 +42,8 @@ def test_failover_varies_its_default_crash():
         ([SLOW], {"fault.delay_ms": "0,5ms"}, "without a unit"),
         ([], {"fault": "none,crash:leader"}, '";"'),
         ([], {"fault": "pause:leader@2,crash-leader@2"}, '";"'),
+        (["lossy-link:all@0"], {"fault.rate": "0,1%"}, "0.01"),
+        ([SLOW, "crash:leader@3+0"], {"fault.delay_ms": "5"}, "above 0"),
         ([], {"zipf": "0.6"}, "'zipf_constant'"),
         ([], {"fsync": "1"}, "'profile.fsync_ms'"),
     ],
