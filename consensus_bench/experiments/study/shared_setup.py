@@ -25,6 +25,7 @@ class SharedSetup:
         self._settings: dict[str, Any] = {}
         self._places: dict[str, Any] = {}
         self._options: set[tuple[str, str]] = set()
+        self._leader_sites: set[str] = set()
 
     def add(self, setup: Setup | Prepared) -> None:
         """Forget the settings in which ``setup`` differs."""
@@ -41,12 +42,15 @@ class SharedSetup:
         self._places |= recorded["topology"]["sites"]
         self._options |= {(label, name) for label, options in recorded["options"].items() for name in options}
         kept = {key: recorded[key] for key in _KEPT if key in recorded}
-        return kept | {"scenario": setup.scenario.identity(), "leaders": _initial_leaders(setup)}
+        leaders = _initial_leaders(setup)
+        self._leader_sites.update(filter(None, leaders.values()))
+        return kept | {"scenario": setup.scenario.identity(), "leaders": leaders}
 
     def as_data(self) -> dict[str, Any]:
         """Return the key "setup" of a study's manifest."""
         varied = {name for label, name in self._options if name not in self._settings["options"][label]}
         data = self._settings | {"topology": {"sites": self._places}, "varied_options": sorted(varied)}
+        data["leader_sites"] = sorted(self._leader_sites)
         return msgspec.json.decode(msgspec.json.encode(data), type=dict[str, Any])
 
 

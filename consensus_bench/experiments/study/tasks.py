@@ -35,13 +35,15 @@ from consensus_bench.experiments.metrics.election_spread import SPREAD_COLUMN, e
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.experiments.metrics.treatment import injected_faults
 from consensus_bench.experiments.runs.bounds import WriteQuorum, write_quorum
-from consensus_bench.experiments.runs.manifest import single_run_scenario
+from consensus_bench.experiments.runs.manifest import manifest_settings, single_run_scenario
 from consensus_bench.experiments.runs.measure import NO_ERROR, measure
 from consensus_bench.experiments.runs.provenance import package_hash, process_digest
 from consensus_bench.experiments.runs.tables import PER_COMMIT, SUMMARY, costs_per_commit, rows_of_run
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.grid import Point, format_point, setups
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.throughput import settings as throughput
+from consensus_bench.experiments.throughput.contention import hot_write_share, quorum_round_ms
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.tables import CAUSE, Maximum, all_up_to_date, capacity_range, cause, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
@@ -56,7 +58,9 @@ ELECTIONS: Final = "elections"
 TOLERATED_COLUMN: Final = "tolerated_failures"
 ELECTION_COLUMNS: Final = ("protocol", "seed", "elections", "without_leader", *election_tables.TIMES)
 SEARCH_COLUMNS: Final = ("protocol", "seed", *Maximum._fields)
-_EVIDENCE_COLUMNS: Final = ("low_ops", "high_ops", "all_up_to_date", "local_reads")
+_EVIDENCE_COLUMNS: Final = (
+    "low_ops", "high_ops", "all_up_to_date", "local_reads", "hot_write_share", "quorum_round_ms",
+)  # fmt: skip
 SAMPLE_OPERATIONS: Final = 1000
 """The approximate number of operations simulated to estimate a run's speed."""
 ELECTION: Final = 12
@@ -278,7 +282,9 @@ class CapacitySearch(msgspec.Struct, frozen=True):
         read_mode = option_value(self.search.entry.all_options(size), "reads", "") or None
         local_reads = self.search.setup.workload.reads > 0 and read_mode == "local"
         up_to_date = None if findings.only_stopped_replicas_lag else all_up_to_date([findings])
-        evidence = (*capacity_range(findings), up_to_date, int(local_reads))
+        manifest = Manifest.of(msgspec.to_builtins(manifest_settings(self.search.setup)))
+        contention = (hot_write_share(manifest), quorum_round_ms(manifest))
+        evidence = (*capacity_range(findings), up_to_date, int(local_reads), *contention)
         return [(self.protocol, self.seed, *found, tolerated, *evidence, *cause(findings))], checks
 
     def shortened(self) -> Work:

@@ -6,8 +6,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.contention import hot_write_share, quorum_round_ms
+from consensus_bench.experiments.throughput.contention import hot_write_share, quorum_round_ms
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.decision import Decision
 
 _STALLING_WRITES: Final = 15
@@ -36,17 +37,28 @@ def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ..
 def throughput_caveats(run: ComparisonFolder, *decisions: Decision) -> tuple[str, ...]:
     """Say if EPaxos wins one of the ``decisions`` at a load that its hot key bears only with this project's order."""
     manifest = run.recorded
-    maxima = []
-    for decision in decisions:
-        winners = [name for name in best_cases(manifest, decision.winners) if _is_epaxos(manifest, name)]
-        maxima += [decision.values["maximum"][name] for name in winners]
-    if not maxima:
-        return ()
+    ops = max(best_case_ops(manifest, decision) for decision in decisions)
+    return order_caveats(ops * _hot_write_share(run), quorum_round_ms(manifest)) if ops else ()
 
-    round_ms = quorum_round_ms(manifest)
-    if round_ms > _REGION_MS and max(maxima) * hot_write_share(run) * round_ms / 1000 > _STALLING_WRITES:
+
+def best_case_ops(manifest: Manifest, decision: Decision) -> float:
+    """Return the throughput with which the best case of EPaxos wins, or 0."""
+    winners = [name for name in best_cases(manifest, decision.winners) if _is_epaxos(manifest, name)]
+    return max((decision.values["maximum"][name] for name in winners), default=0)
+
+
+def order_caveats(hot_writes_per_s: float, round_ms: float) -> tuple[str, ...]:
+    """Say if a key with this load needs this project's order, given the round trip to a quorum."""
+    if round_ms > _REGION_MS and hot_writes_per_s * round_ms / 1000 > _STALLING_WRITES:
         return ("With the papers' execution order, EPaxos' hot key stalls at a lower load.",)
     return ()
+
+
+@remembered
+def _hot_write_share(run: ComparisonFolder) -> float:
+    if run.recorded.workload.keys in ("trace", "trace-mix") and len(run.operations):
+        return hot_write_share(run.recorded, run.operations[["site", "kind", "key"]].itertuples(index=False))
+    return hot_write_share(run.recorded)
 
 
 def failover_caveats(manifest: Manifest, decision: Decision) -> tuple[str, ...]:

@@ -85,7 +85,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         measured = (name for name in _MAIN_METRICS if name in frame and frame[name].count())
         spec = replace(spec, y=next(measured, AVERAGED))
     if not spec.x:
-        spec = replace(spec, x=_only_axis(study, spec))
+        spec = _with_default_axis(study, spec)
     if spec.site:
         spec = replace(spec, site=_site(spec.site, frame, manifest))
         frame = _with_site_values(frame)
@@ -122,13 +122,16 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     return found._replace(notes=tuple(dict.fromkeys(notes)))
 
 
-def _only_axis(study: StudyRuns, spec: PlotSpec) -> str:
-    """Return the one setting that ``by`` and ``where`` leave to vary."""
+def _with_default_axis(study: StudyRuns, spec: PlotSpec) -> PlotSpec:
+    """Plot along the setting that ``by`` and ``where`` leave to vary. Beside a number, names get a line each."""
     free = [key for key in study.keys if key != spec.by and key not in spec.where]
     varying = [key for key in free if study.results[key].nunique() > 1] or free
+    named = [key for key in varying if not all(map(is_number, study.results[key].drop_duplicates()))]
+    if len(varying) == 2 and len(named) == 1 and not spec.by:
+        return _with_default_axis(study, replace(spec, by=named[0]))
     if len(varying) != 1:
         raise ConfigError(f"--x: choose from {', '.join(varying or study.keys)}, or a metric such as throughput_ops")
-    return varying[0]
+    return replace(spec, x=varying[0])
 
 
 def _plotted_name(study: StudyRuns, name: str) -> str:

@@ -16,7 +16,7 @@ from consensus_bench.report.common.cluster_lines import read_lines, target_lines
 from consensus_bench.report.common.conditions import run_lines
 from consensus_bench.report.common.election_setup import election_setup
 from consensus_bench.report.common.fault_names import fault_heading
-from consensus_bench.report.common.formatting import joined, plural
+from consensus_bench.report.common.formatting import Places, joined, plural
 from consensus_bench.report.common.groups import spread_lines
 from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.roles import role_lines
@@ -128,4 +128,13 @@ def _cluster(study: StudyRuns, shared: Manifest) -> list[str]:
     leader = shared.settings.get("leader", "best") if shared.has_leader else "best"
     if leader not in ("best", "none") and not shared.sites:  # otherwise the list of sites marks it
         lines.append(f"Leader: {leader}.")
-    return [*lines, *spread_lines(shared)]
+    return [*lines, *_moving_leader(study, shared), *spread_lines(shared)]
+
+
+def _moving_leader(study: StudyRuns, shared: Manifest) -> list[str]:
+    """Say if the best leader depends on the combination. A fault at the leader then hits other users, too."""
+    sites = study.manifest["setup"].get("leader_sites", ())
+    if shared.settings.get("leader") != "best" or {*sites} <= {*shared.leaders.values()}:
+        return []
+    cities = joined(map(Places(shared).city, sites), "or")
+    return [condition(f"The leader varies too: {cities}.", "To keep it fixed, add --leader.")]

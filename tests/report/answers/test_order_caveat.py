@@ -7,9 +7,9 @@ import pandas as pd
 import pytest
 from msgspec.structs import replace
 
+from consensus_bench.experiments.throughput.contention import hot_write_share, quorum_round_ms
 from consensus_bench.report import load
 from consensus_bench.report.answers.real_code import throughput_caveats
-from consensus_bench.report.common.contention import hot_write_share, quorum_round_ms
 from consensus_bench.report.compare.text.throughput_answer import maximum_answer
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.winners.decision import Decision
@@ -47,14 +47,15 @@ def test_a_majority_is_two_hops_from_the_ends_of_a_line_and_one_from_the_others(
     ],
 )
 def test_the_share_of_the_hottest_key(workload, share):
-    assert hot_write_share(run_with(**workload)) == pytest.approx(share, rel=0.05)
+    assert hot_write_share(run_with(**workload).recorded) == pytest.approx(share, rel=0.05)
 
 
 def test_a_trace_has_the_share_of_its_stored_writes_to_a_shared_key():
     run = run_with(keys="trace")
     rows = 10 * [("a", "put", 1), ("b", "swap", 1), ("b", "get", 1)] + 70 * [("a", "put", 2)]
     run.operations = pd.DataFrame(rows, columns=["site", "kind", "key"])
-    assert hot_write_share(run) == 0.2
+    assert hot_write_share(run.recorded, rows) == 0.2
+    assert [is_stated(run, ops) for ops in (530, 540)] == [False, True]
 
 
 def test_the_line_needs_fifteen_writes_to_the_key_per_round_trip():

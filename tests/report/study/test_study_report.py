@@ -30,7 +30,7 @@ from consensus_bench.report.study.configuration import changed_settings, configu
 from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.notes import moving_clients
 from consensus_bench.report.study.ranking import rank
-from consensus_bench.report.study.sections import StudyReport, print_results, write_study_report
+from consensus_bench.report.study.sections import StudyReport, next_command, print_results, write_study_report
 from consensus_bench.report.study.setup import setup_lines
 from consensus_bench.report.study.winner_map import winner_map
 from consensus_bench.simulation.profiles import find_profile
@@ -525,3 +525,51 @@ def test_a_varied_parameter_of_a_trials_fault_is_one_axis(tmp_path):
     found = study(tmp_path, "failover", "fault.rate protocol seed fault site unavailable_ms failed", rows)
     assert found.keys == ["fault.rate"]
     assert consensus_bench.plot(tmp_path, "fault.rate").points["unavailable_ms"].tolist() == [90, 180]
+
+
+@pytest.mark.parametrize(
+    ("given", "cities"),
+    [
+        ({"vary": {"client_sites": ["Paris", "Seoul"]}}, ["Seoul", "Paris"]),
+        ({"vary": {"client_sites": ["Paris", "Seoul"]}, "leader": "Ohio"}, []),
+        ({"vary": {"leader": ["Paris", "Seoul"]}}, []),
+        ({"vary": {"size": [16, 32]}}, []),
+    ],
+)
+def test_a_leader_that_moves_unasked_is_named(given, cities, tmp_path):
+    planned = prepare_study({"protocols": ["raft"], "seeds": [1], "sites": ["Paris", "Seoul", "Ohio"], **given})
+    rows = [(x, "raft", 1, "ALL", "execute", 9.0) for x in (1, 2)]
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms", rows, setup=planned.setup)
+    facts = [note.fact for note in found.notes if "--leader" in note.advice]
+    assert re.findall("Paris|Seoul|Ohio", " ".join(facts)) == cities
+
+
+def test_a_number_goes_on_the_x_axis_and_each_name_gets_a_line(tmp_path):
+    rows = [(name, n, "raft", 1, 9.0 * n) for name in ("a", "b") for n in (3, 5)]
+    study(tmp_path, "elections", "name n protocol seed mean_ms", rows)
+    spec = consensus_bench.plot(tmp_path).spec
+    assert (spec.x, spec.by) == ("n", "name")
+
+
+@pytest.mark.parametrize(("lost_pairs", "winners", "step"), [(0, ("raft",), "plot"), (2, (), "study")])
+def test_trials_are_paired_by_seed_and_an_unclear_study_asks_for_more(lost_pairs, winners, step, tmp_path):
+    """The two samples overlap widely, so only their pairs can tell them apart."""
+    rows = [
+        (1, name, seed, "ALL", 1000.0 + 200 * seed + extra_ms, 0, 0)
+        for seed in range(10)
+        for name, extra_ms in (("raft", 400 * (seed < lost_pairs)), ("multi-paxos", 300))
+    ]
+    rows += [(*row[:3], "a", *row[4:]) for row in rows]
+    found = study(tmp_path, "failover", "x protocol seed site unavailable_ms failed given_up", rows)
+    assert found.decisions[1,].winners == winners
+    assert next_command(tmp_path).split()[0] == step
+
+
+def test_a_lead_in_throughput_names_the_execution_order_only_with_a_hot_key_across_regions(tmp_path):
+    ops = {"raft": 9000.0, "epaxos": 20_000.0}
+    contention = [(0.02, 110.0), (0.0, 110.0), (1.0, 2.0)]
+    rows = [(x, name, 1, ops[name], "CPU at a", 1.0, *each) for x, each in enumerate(contention) for name in ops]
+    columns = "x protocol seed max_throughput_ops bottleneck cpu_us_per_op hot_write_share quorum_round_ms"
+    planned = prepare_study({"kind": "throughput", "protocols": [*ops], "vary": {"conflict": [0, 2]}})
+    found = study(tmp_path, "throughput", columns, rows, setup=planned.setup)
+    assert [len(each["caveats"]) for each in found.winners] == [1, 0, 0]

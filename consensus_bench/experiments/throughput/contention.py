@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Hashable, Iterable, Iterator
 from itertools import islice
 from statistics import fmean
-from typing import Final
+from typing import Final, TypeAlias
 
 import msgspec
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.frames import Frame
-from consensus_bench.report.load import ComparisonFolder
-from consensus_bench.report.memo import remembered
 from consensus_bench.simulation.workload import Workload, operations, with_locality
 
+_Operation: TypeAlias = tuple[Hashable, str, Hashable]
+"""Its site, kind and key."""
 _SAMPLE: Final = 2000
 """The operations that are drawn for each client site."""
 _MIN_WRITES: Final = 10
@@ -27,37 +28,33 @@ def quorum_round_ms(manifest: Manifest) -> float:
     return fmean(own[len(sites) // 2] for own in trips)
 
 
-@remembered
-def hot_write_share(run: ComparisonFolder) -> float:
+def hot_write_share(manifest: Manifest, replayed: Iterable[_Operation] = ()) -> float:
     """Return the share of the operations that write the hottest of the keys that several sites write.
 
-    For a trace, it is 0 unless the folder stores its operations.
+    The operations of a trace cannot be drawn, so only the ``replayed`` ones count.
     """
-    recorded = msgspec.structs.asdict(run.recorded.workload)
+    recorded = msgspec.structs.asdict(manifest.workload)
     workload = Workload(**{name: value for name, value in recorded.items() if value is not None})
-    sites = len(run.client_sites)
+    sites = len(manifest.client_sites)
     if sites == 1 or workload.inserts:
         return 0.0
     if workload.keys == "conflict":
         return workload.conflict / 100 * (1 - workload.reads)
 
-    sample = run.operations if workload.from_trace else _drawn(workload, sites)
-    if not len(sample):
-        return 0.0
-    writers = sample[sample["kind"] != "get"].groupby("key")["site"]
-    most = max(writers.size()[writers.nunique() > 1], default=0)
+    sample = list(replayed if workload.from_trace else _drawn(workload, sites))
+    writers = defaultdict(list)
+    for site, kind, key in sample:
+        if kind != "get":
+            writers[key].append(site)
+    most = max((len(each) for each in writers.values() if len({*each}) > 1), default=0)
     return most / len(sample) if most >= _MIN_WRITES else 0.0
 
 
-def _drawn(workload: Workload, sites: int) -> Frame:
+def _drawn(workload: Workload, sites: int) -> Iterator[_Operation]:
     """Draw the first operations of each site. Hot keys that move are sampled before they do."""
-    import pandas as pd
-
     length = min(_SAMPLE, workload.hot_move_every) if workload.keys == "hotspot" else _SAMPLE
-    rows = []
     for site in range(sites):
         stream = operations(workload, seed=1, client=site, clients=sites)
         if workload.locality is not msgspec.UNSET:
             stream = with_locality(stream, workload, seed=1, client=site, site=site, sites=sites)
-        rows += [(site, kind, key) for kind, key, _, _ in islice(stream, length)]
-    return pd.DataFrame(rows, columns=["site", "kind", "key"])
+        yield from ((site, kind, key) for kind, key, _, _ in islice(stream, length))
