@@ -22,7 +22,7 @@ _Key: TypeAlias = tuple[str, ...]
 
 
 def deviations(simulated: Path, measured: Path) -> Iterator[Row]:
-    """Yield a row of ``COLUMNS`` for each per-site median execution latency and each median failover time."""
+    """Yield a row of ``COLUMNS`` for each per-site median response time and each median failover time."""
     predictions = _medians(simulated)
     intervals = (_intervals(simulated), _intervals(measured))
     for key, actual in _medians(measured).items():

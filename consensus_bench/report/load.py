@@ -281,7 +281,7 @@ class ComparisonFolder:
 
     @cached_property
     def breakdown(self) -> Frame:
-        """The p50 and p99 of execution latency by site and protocol, split into network, queueing, slow path and
+        """The p50 and p99 of response time by site and protocol, split into network, queueing, slow path and
         dependency wait. ``slow_share`` is the site's share of operations on the slow path."""
         import pandas as pd
 

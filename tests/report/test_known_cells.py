@@ -420,7 +420,7 @@ OTHER_CASES = {
     **{("search", name): case for name, case in BY_LOAD.items()},
     ("failover", "failover"): ("downtime, s", {"trial": [*RAFT_S, *EPAXOS_S, *RAFT_S + 1, *EPAXOS_S + 1]}),
     ("failover", "outage"): (
-        "downtime at other sites, s | share of trials",
+        "downtime at surviving sites, s | share of trials",
         {"Raft": [[0, *RAFT_S], SHARES], "EPaxos": [[0, *EPAXOS_S], SHARES]},
     ),
     ("failover", "timeline"): ("time since crash-leader, s | throughput, ops/s", CASES["timeline"][1]),

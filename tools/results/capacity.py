@@ -56,7 +56,7 @@ COLUMNS: Final = (
 )  # fmt: skip
 STEP: Final = 1.04
 GROWTH: Final[dict[Metric, float]] = {"commit": 0.005, "execute": 0.05}
-"""Tolerated growth of mean latency, in seconds per second. Execution latency fluctuates more than commit latency."""
+"""Tolerated growth of mean latency, in seconds per second. Response time fluctuates more than commit latency."""
 
 
 def search_of(case: str, slowdown: float) -> Search:

@@ -108,7 +108,7 @@ Otherwise it steps down and transfers leadership, so no follower has to time out
 commands that were committed during the stall. etcd makes no such transfer; use the protocol `raft-etcd` to predict
 etcd's downtime.
 
-EPaxos has no leader, so the fault hits the replica at the site of the other protocols' leader. Clients at other sites
+EPaxos has no leader, so the fault hits the replica at the site of the other protocols' leader. The surviving sites
 are delayed only if their commands conflict with one of its unfinished commands, which is recovered after a timeout.
 
 In every protocol, clients whose replica can neither serve nor forward requests retry at another replica after the

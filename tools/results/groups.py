@@ -151,7 +151,7 @@ def _at_usual_locality(folder: Path) -> str:
         "Failures tolerated": {name: 1 if name == "small" else 2 for name in NAMES},
         "Max throughput, unbatched (estimate)": unbatched.map(_rate),
         "Max throughput, best options (estimate)": maxima.groupby("protocol")["max_throughput_ops"].max().map(_rate),
-        "Crash: longest wait at other sites, mean / p95": seconds("other_sites_wait_ms"),
+        "Crash: longest wait at surviving sites, mean / p95": seconds("other_sites_wait_ms"),
         "Crash: longest wait at the machine's site": seconds("crashed_site_wait_ms"),
         "Crash: last group has a leader": seconds("last_leader_ms"),
         "Crash: operations delayed by over 1 s": (100 * crashes["delayed_share"].mean()).map("{:.0f} %".format),

@@ -1,4 +1,4 @@
-"""Generate results/liveness: dueling proposers by backoff, and EPaxos' execution latency under open-loop load."""
+"""Generate results/liveness: dueling proposers by backoff, and EPaxos' response time under open-loop load."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def duels(folder: Path, runs: int = 1000) -> None:
 
 
 def open_loop(folder: Path, lengths_s: Sequence[float] = LENGTHS_S) -> None:
-    """Measure EPaxos' execution latency by run length under open-loop load."""
+    """Measure EPaxos' response time by run length under open-loop load."""
     rows = []
     for conflict in CONFLICTS:
         for length_s in lengths_s:
@@ -124,7 +124,7 @@ def one_region(folder: Path) -> None:
 
 
 def execution_ms(variants: dict[str, dict[str, Any]], **scenario: Any) -> dict[str, tuple[float, ...]]:
-    """Return the mean, median and p99 of execution latency for each variant of EPaxos."""
+    """Return the mean, median and p99 of response time for each variant of EPaxos."""
     with comparison(protocols=[f"{label}=epaxos" for label in variants], options=variants, **scenario) as run:
         rows = run.summary.query("seed == 'ALL' and metric == 'execute' and site == 'ALL'").set_index("protocol")
     return {

@@ -52,7 +52,7 @@ violated without each rule.
 
 {rules}
 
-Latency is the mean execution latency, averaged over sites, with 5 closed-loop clients per site. Maximum throughput is
+Latency is the mean response time, averaged over sites, with 5 closed-loop clients per site. Maximum throughput is
 unbatched and [estimated on slowed machines](../../docs/throughput.md) with one seed, so a difference of 1,000 ops/s is
 not significant.
 

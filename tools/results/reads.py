@@ -54,7 +54,7 @@ operations on one key. Every run passed the linearizability check.
 
 {table}
 
-- Latency is execution latency in ms, with 5 closed-loop clients per site and no delay to the local replica.
+- Latency is response time in ms, with 5 closed-loop clients per site and no delay to the local replica.
 - Messages and fsyncs are summed over all replicas and averaged over reads and writes.
 - Maximum throughput is unbatched and [estimated on slowed machines](../../docs/throughput.md) with one seed. Slowed
   machines have fewer concurrent operations, so the estimate may be optimistic for EPaxos and for quorum reads.

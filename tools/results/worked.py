@@ -96,7 +96,7 @@ def _leaderless() -> dict[str, str]:
         f"{_means(rows['execute'])} on average."
     )
     changes = [
-        item(f"**Free placement.** At the best sites, they tie ({_means(rows['best_sites'])}), so Raft is enough."),
+        item(f"**Optimal placement.** They then tie ({_means(rows['best_sites'])}), so Raft is enough."),
         item("**A busy key.** Raft wins with 25 % on the hot key."),
         item("**90 % reads.** Raft [then](findings.md) has the lower mean, and EPaxos still the lower p99."),
         item("**No leases.** Raft's fast reads need bounded clock drift; otherwise add `--set raft.reads=index`."),

@@ -261,7 +261,7 @@ def _weighted_latencies(folder: Path) -> Iterator[Row]:
 
 
 def _populations(runs: Sequence[tuple[Table, Window]], shares: Sequence[float]) -> Iterator[tuple[str, float]]:
-    """Yield the count and the weighted execution latencies of the operations on private keys and on the hot key."""
+    """Yield the count and the weighted response times of the operations on private keys and on the hot key."""
     if not runs:
         return
     for keys in _POPULATIONS:

@@ -68,8 +68,8 @@ def alternatives(setup: Setup) -> list[_Alternative]:
     if not has_other_workloads(setup):
         return []
     planned = _optional("a hot key", _hot_key(setup)) + _optional("reads", _reads(setup))
-    with phase("searching for the best sites"):
-        planned += _optional("the best sites", _placed(setup))
+    with phase("searching for the optimal placement"):
+        planned += _optional("the optimal placement", _placed(setup))
     return [
         each._replace(runs=[replace(run, key=f"{each.name}-{number}-{run.key}") for run in each.runs])
         for number, each in enumerate(planned)

@@ -183,7 +183,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "Set the number of runs per sweep level, up to --runs.", "COUNT", "Sweeps", name="sweep_runs", least=1,
         most=1000, fixed=_NO_SWEEPS, always_saved=True, needs=(conditions.ANY_SWEEP, conditions.SEVERAL_RUNS))] = 1
     min_distance_km: Annotated[float, replace(
-        shared.MIN_DISTANCE, help="Keep the replicas of the scorecard's best sites at least this far apart.",
+        shared.MIN_DISTANCE, help="Keep the replicas of the optimal placement at least this far apart.",
         group="Sweeps", fixed=_NO_SWEEPS, needs=(conditions.BEST_SITES,))] = 0.0
     method: Annotated[int, Setting(
         "Use this version of the measurement method (docs/compatibility.md#method-versions).",

@@ -31,7 +31,7 @@ def breakdown(
     """Attribute ``percentile_ms`` to its causes.
 
     ``minimum_ms`` is the propagation delay of the protocol's fastest path. The arrays hold each operation's commit
-    latency, execution latency and whether it took the slow path.
+    latency, response time and whether it took the slow path.
     """
     import numpy as np
 

@@ -132,7 +132,7 @@ def measured(table: Table, window: Window) -> Table:
 def latencies_ns(table: Table, metric: Metric) -> Table:
     """The latency of each completed operation, measured from its scheduled arrival.
 
-    Execution latency ends when the client receives the response. Commit latency excludes the time between commit and
+    Response time ends when the client receives the response. Commit latency excludes the time between commit and
     execution at the responding replica.
     """
     latency = column(table, "answered_ns") - column(table, "due_ns")

@@ -77,7 +77,7 @@ def weighted_in_run(table: Table, window: Window, metric: Metric, shares: Sequen
 
 
 def weighted_over_runs(runs: Sequence[tuple[Table, Window]], shares: Sequence[float]) -> dict[str, float]:
-    """Like ``weighted_in_run``, for the pooled execution latencies of ``runs``, and with their count."""
+    """Like ``weighted_in_run``, for the pooled response times of ``runs``, and with their count."""
     runs = [(table, with_stalls(window, table)) for table, window in runs]
     together = summarise(pooled([latency_samples(table, window, "execute") for table, window in runs]))
     sites = [

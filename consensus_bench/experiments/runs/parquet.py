@@ -162,7 +162,7 @@ class TrialsFile(OperationsFile):
 
 
 class TimelineFile(_ParquetFile):
-    """``timeline.parquet`` has the completions and execution latency per site and second, including idle seconds."""
+    """``timeline.parquet`` has the completions and response time per site and second, including idle seconds."""
 
     def schema(self) -> Any:
         """Latencies are in ms, and null for a second without completions."""

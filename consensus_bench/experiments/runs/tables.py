@@ -292,7 +292,7 @@ def rows_of_run(run: Run, table: Table) -> list[tuple[Any, ...]]:
 
 
 def mean_over_sites_ms(rows: Iterable[Row], shares: Mapping[str, float]) -> float:
-    """The weighted mean of one run's execution latency over the client sites. NaN if a site has no samples."""
+    """The weighted mean of one run's response time over the client sites. NaN if a site has no samples."""
     site, metric, mean = (SUMMARY.index(name) for name in ("site", "metric", "mean_ms"))
     means = {row[site]: row[mean] for row in rows if row[metric] == "execute" and row[site] != ALL}
     if not means or None in means.values():

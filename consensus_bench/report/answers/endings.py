@@ -79,7 +79,7 @@ def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
         if len(lost := _only_with_elections(own)):
             time = outage_text(median_trial(lost["other_sites_ms"]))
             text = f"{opening}{display_name(name)} lost its leader in {len(lost)} of {len(own)} trials"
-            sentences.append(f"{text}, and was down for {time} at other sites; the others had no downtime there.")
+            sentences.append(f"{text}, and was down for {time} at surviving sites; the others had no downtime there.")
 
         stalled, others = _by_stall(own)
         if len(stalled):

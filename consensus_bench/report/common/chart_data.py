@@ -37,7 +37,7 @@ def chart_data(figure: Figure) -> Frame:
     table = table.dropna(axis="columns", how="all") if rows else table[["line", "x", "y"]]
     last = figure.axes[-1]
     labels = {"x": one_line(last.get_xlabel()), "y": one_line(last.get_ylabel() or figure.get_supylabel())}
-    for column in table.columns.intersection(["line", "row"]):
+    for column in table.columns.intersection(["line", "group", "row"]):
         table[column] = table[column].replace(released_labels(last))
     return table.rename(columns=labels | column_names(last))
 

@@ -22,8 +22,9 @@ DOWNTIME: Final = (
     "Downtime is a site's longest gap between responses. It is 0 if that gap is an ordinary one: less than 0.1 s above "
     "the longest gap before the fault, or above the site's latency afterwards."
 )
-OTHER_SITES: Final = "  clients at the other sites"
+OTHER_SITES: Final = "  clients at the surviving sites"
 CRASHED_SITE: Final = "  clients at the crashed site"
+SURVIVING_SITES: Final = "surviving sites"
 FAULT_SITE: Final = "the fault's site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
 _P95: Final = "  p95"
@@ -141,7 +142,7 @@ def site_groups(trials: Frame, sites: Sequence[str]) -> dict[str, Frame]:
     rows = trials[trials["site"].isin(sites)]
     groups = {"the worst-hit site": rows}
     if "crashed" in rows:
-        groups = {"other sites": rows[~rows["crashed"]], FAULT_SITE: rows[rows["crashed"]]}
+        groups = {SURVIVING_SITES: rows[~rows["crashed"]], FAULT_SITE: rows[rows["crashed"]]}
     return {name: group for name, group in groups.items() if len(group)}
 
 

@@ -13,9 +13,10 @@ from consensus_bench.report.common.downtime_phases import BY_PHASE, downtime_by_
 from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import median_trial, mixed_kinds, outage_measure, site_groups, worst_per_trial
+from consensus_bench.report.common.released_terms import in_released_terms
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
 from consensus_bench.report.common.scenario_rows import fault_text
-from consensus_bench.report.common.style import figure_inches, legend_above, name_columns, subplots
+from consensus_bench.report.common.style import figure_inches, legend_above, name_columns, released_labels, subplots
 from consensus_bench.report.failover.conclusions import compared_trials, fault_title, headline_trials
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import Timeline, timeline_of
@@ -60,6 +61,7 @@ def trial_dots(axes: Any, run: FailoverResults, groups: list[RowGroup]) -> None:
     _, measure = outage_measure(run.trials)
     draw_rows(axes, groups, f"{measure.lower()}, s")
     name_columns(axes, x=f"{measure.lower()}, s")
+    released_labels(axes).update({group.heading: in_released_terms(group.heading) for group in groups})
 
 
 def draw_outage(run: FailoverResults, fault: str) -> Figure:
@@ -114,7 +116,7 @@ def cdf(axes: Any, run: FailoverResults, title: str, times: Series, if_empty: st
         axes.text(0.5, 0.5, if_empty, ha="center", transform=axes.transAxes)
     axes.set_xlim(left=-0.02 * axes.get_xlim()[1])  # so that the axis does not hide a curve at 0
     axes.set(xlabel=f"{title}, s", ylabel="share of trials", ylim=(0, 1.02))
-    name_columns(axes, x=f"{title}, s", y="share of trials")
+    name_columns(axes, x=f"{in_released_terms(title)}, s", y="share of trials")
 
 
 def throughput(axes: Any, run: FailoverResults, found: Timeline, protocols: Sequence[str] = ()) -> None:

@@ -32,6 +32,7 @@ from consensus_bench.report.common.formatting import display_name, joined, plura
 from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import (
     FAULT_SITE,
+    SURVIVING_SITES,
     median_trial,
     mixed_kinds,
     of_writes,
@@ -330,7 +331,7 @@ def _isolation(run: FailoverResults, fault: str, left_out: list[str]) -> list[st
     if "crashed" in rows:
         return [f"{subject} {until}."]
     times = {name: outage_text(median_trial(others[name]["downtime_ms"])) for name in protocols if name in others}
-    return [f"{subject} {until}; at the other sites, the downtime is {under_each(times)}."]
+    return [f"{subject} {until}; at the surviving sites, the downtime is {under_each(times)}."]
 
 
 def _order(run: FailoverResults, fault: str, opening: str) -> str:
@@ -350,7 +351,7 @@ def _order(run: FailoverResults, fault: str, opening: str) -> str:
     sentence = "; ".join(clauses)
     if all(map(math.isinf, medians.values())):
         return f"{opening}{sentence}."
-    if others or where != "other sites":  # otherwise all clients are at such sites
+    if others or where != SURVIVING_SITES:  # otherwise all clients are at such sites
         opening = f"{opening}{'at' if opening else 'At'} {where}, "
     return f"{opening}{sentence}."
 

@@ -54,7 +54,7 @@ class FailoverResults:
 
     @cached_property
     def failover(self) -> Frame:
-        """A row per trial and site. For a release up to 0.7.0, the times at the other sites are derived."""
+        """A row per trial and site. For a release up to 0.7.0, the times at the surviving sites are derived."""
         stored = self._stored
         if len(stored) and not stored["lost_replica"].count():
             with suppress(ConfigError):  # a copy of a folder may lack the other tables

@@ -288,7 +288,7 @@ def downtime_sentence(system: SystemSettings) -> str:
         return ""
     median = outage(system.downtime.median_ms)
     p90 = outage(system.downtime.p90_ms)
-    return f"Downtime at the other sites after a leader crash: {median} (p90 {p90})."
+    return f"Downtime at the surviving sites after a leader crash: {median} (p90 {p90})."
 
 
 def print_settings(system: SystemSettings, console: Console, details: bool, remarks: Sequence[str] = ()) -> None:

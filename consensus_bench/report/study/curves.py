@@ -65,7 +65,7 @@ _NAMES: Final = {
     "leader_messages_per_commit": "messages per operation,\nbusiest replica",
     "throughput_ops": "achieved throughput", "unavailable_ms": "downtime", "leader_changes": "leader changes",
     "clients": "clients per site", "conflict": "operations on the hot key, %", "rate": "offered load, ops/s",
-    "other_sites_ms": "downtime at other sites", "other_sites_wait_ms": "longest wait at other sites",
+    "other_sites_ms": "downtime at surviving sites", "other_sites_wait_ms": "longest wait at surviving sites",
 }  # fmt: skip
 
 

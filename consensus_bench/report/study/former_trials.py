@@ -1,4 +1,4 @@
-"""Derives the downtime at the other sites for a failover study of a release up to 0.7.0.
+"""Derives the downtime at the surviving sites for a failover study of a release up to 0.7.0.
 
 Such a study did not store which site lost its replica. That site's clients must retry in every trial, though, which
 identifies it if no other site's do.

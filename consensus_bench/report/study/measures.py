@@ -45,8 +45,8 @@ THROUGHPUT: Final = _measure("Throughput", "Achieved throughput, not the maximum
 MEASURES: Final = {
     "study": (
         _measure("Latency", "Mean latency", "mean_ms", sites="mean", best="lowest mean latency"),
-        _measure("Latency", "Execution latency, p99", "p99_ms", best="lowest p99 latency"),
-        _measure("Latency", "Execution latency, p50", "p50_ms"),
+        _measure("Latency", "Response time, p99", "p99_ms", best="lowest p99 latency"),
+        _measure("Latency", "Response time, p50", "p50_ms"),
         _measure("Latency", "Commit latency, p50", "p50_ms", metric="commit"),
         _measure("Latency", "Commit latency, p99", "p99_ms", metric="commit"),
         THROUGHPUT,
@@ -92,11 +92,15 @@ _DOWNTIMES: Final = (
 )
 """These replace the two downtimes of a failover study, unless it is from an earlier release."""
 _OTHER_SITES: Final = _measure(
-    "Failover", "Downtime at other sites", "other_sites_ms", 0, best="shortest downtime at other sites"
+    "Failover", "Downtime at surviving sites", "other_sites_ms", 0, best="shortest downtime at surviving sites"
 )
 """The headline of ``failover``. Earlier releases did not store it."""
 _OTHER_SITES_WAIT: Final = _measure(
-    "Failover", "Longest wait at other sites", "other_sites_wait_ms", 0, best="lowest worst-case latency at other sites"
+    "Failover",
+    "Longest wait at surviving sites",
+    "other_sites_wait_ms",
+    0,
+    best="lowest worst-case latency at surviving sites",
 )
 _WITHOUT_LOST_REPLICA: Final = {
     _OTHER_SITES: ("Downtime", "shortest downtime"),

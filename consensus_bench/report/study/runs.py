@@ -22,6 +22,7 @@ from consensus_bench.report.common.caveats import (
 )
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.released_terms import in_released_terms
 from consensus_bench.report.common.verdicts import weaker
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.study.former_trials import study_results
@@ -191,7 +192,7 @@ class StudyRuns(Folder):
         import pandas as pd
 
         numeric = [each for each in self.measures if each.column != "bottleneck"]
-        columns = {each.title: self.by_combination(each, self.varied) for each in numeric}
+        columns = {in_released_terms(each.title): self.by_combination(each, self.varied) for each in numeric}
         return pd.concat(columns, axis=1).reset_index()
 
     @cached_property

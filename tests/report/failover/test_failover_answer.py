@@ -11,7 +11,9 @@ from blank_figures import skip_rendering
 from rich.console import Console
 
 import consensus_bench
+from consensus_bench.report.common.chart_data import chart_data
 from consensus_bench.report.common.trials import ended_by_timeout, usually_timed_out
+from consensus_bench.report.failover.charts import draw_trials, trial_groups
 from consensus_bench.report.failover.conclusions import (
     answers,
     brief_of,
@@ -81,9 +83,15 @@ def test_the_downtime_is_the_median_of_the_worst_other_site(crashed: Path) -> No
     rows = pd.read_csv(crashed / "failover.csv")
     worst_ms = rows[rows["site"].isin(SITES[1:])].groupby("seed")["downtime_ms"].max()
     shown = cells(crashed)
-    assert shown["Downtime at other sites, median"] == f"{worst_ms.median() / 1000:.1f} s"
+    assert shown["Downtime at surviving sites, median"] == f"{worst_ms.median() / 1000:.1f} s"
     assert shown["worst trial"] == f"{worst_ms.max() / 1000:.1f} s"
     assert (shown["Leader changes per trial"], shown["Trials"]) == ("1", "3")
+
+
+def test_the_data_of_a_chart_keeps_the_released_name_of_the_surviving_sites(crashed: Path) -> None:
+    run = FailoverResults(crashed)
+    figure = draw_trials(run, trial_groups(run, run.faults[0]))
+    assert {*chart_data(figure)["group"]} == {"At surviving sites", "At the fault's site"}
 
 
 @pytest.mark.slow
@@ -107,7 +115,7 @@ def test_the_report_plays_the_trial_of_the_shown_downtime(crashed: Path, monkeyp
     assert 'id="why"' in result.write_report().read_text(encoding="utf-8")
     [scene] = read_scenes(crashed).scenes
     ms = float(scene.panels[0].result.split()[1].replace(",", ""))
-    assert f"{ms / 1000:.1f} s" == cells(crashed)["Downtime at other sites, median"]
+    assert f"{ms / 1000:.1f} s" == cells(crashed)["Downtime at surviving sites, median"]
 
 
 @pytest.mark.slow
