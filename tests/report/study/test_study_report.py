@@ -573,3 +573,13 @@ def test_a_lead_in_throughput_names_the_execution_order_only_with_a_hot_key_acro
     planned = prepare_study({"kind": "throughput", "protocols": [*ops], "vary": {"conflict": [0, 2]}})
     found = study(tmp_path, "throughput", columns, rows, setup=planned.setup)
     assert [len(each["caveats"]) for each in found.winners] == [1, 0, 0]
+
+
+def test_a_terminal_of_80_columns_keeps_each_pair_beside_an_availability_on_one_line(tmp_path):
+    runs = product((3, 5), ("none", "crash:leader@5"), ("multi-paxos", "raft", "epaxos"), (1,), ("a", "ALL"))
+    rows = [(*run, "execute", 411.0, 2037.0, 0.918) for run in runs]
+    study(tmp_path, "study", "replicas fault protocol seed site metric mean_ms p99_ms in_time_share", rows)
+    text = StringIO()
+    print_results(tmp_path, Console(file=text, width=80, force_terminal=True, color_system=None))
+    assert max(map(len, text.getvalue().splitlines())) <= 80
+    assert text.getvalue().count("411 / 2,037 ms") == text.getvalue().count("(91.8%)") == 12
