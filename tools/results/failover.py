@@ -99,7 +99,7 @@ lasts until the end of the run.
 - **Detection**: from the fault until a replica, possibly the leader itself, acts on it.
 - **Election**: from the fault until a command is committed under a new leader.
 - **Longest gap**: the longest interval in which no client at any site gets a response. Values below 100 ms are the
-  usual gap between responses, and no [downtime](../../docs/measures.md#recovery).
+  usual gap between responses, and no [downtime](../../docs/measures.md#downtime).
 - **Worst site**: the highest median gap of a single site.
 
 Followers cannot detect a leader whose disk has stalled or that cannot receive, because its heartbeats still arrive.

@@ -233,6 +233,7 @@ def test_every_combination_of_a_large_study_is_in_a_page_of_under_a_megabyte(tmp
     assert {f"{50.5 + n:,.1f}" for n in range(12**3)} <= set(re.findall(r">([\d,.]+)</td>", page))
     values = pd.read_csv(tmp_path / "combinations.csv").set_index(["x", "y", "z", "protocol"])
     assert values.loc[(3, 2, 1, "epaxos")].tolist() == [221.5] * 6
+    assert "Execution latency, p99 (ms)" in values  # the released header
 
 
 def test_the_configuration_names_the_sites_and_has_no_json(tmp_path: Path) -> None:
