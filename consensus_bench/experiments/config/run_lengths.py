@@ -1,4 +1,4 @@
-"""Shortens the default runs of ``compare`` and ``failover`` between nearby sites (docs/scenarios.md#run-lengths).
+"""Shortens the default runs of ``compare`` and ``failover`` within one region (docs/scenarios.md#run-lengths).
 
 The defaults suit round trips of about 200 ms. Within a region, a closed loop issues as many operations in a fraction
 of that time. The chosen lengths are ordinary settings, so a saved scenario states them.
@@ -18,6 +18,8 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.profiles import find_profile
 
+_REGION_RTT_MS: Final = 5.0
+"""A latency table need not name regions, so sites with at most this round trip count as one."""
 _ROUNDS: Final = 400
 _CLIENTS: Final = 10
 """Each site is measured for ``_ROUNDS`` rounds of this many clients. Fewer clients need more rounds. More clients need
@@ -76,12 +78,16 @@ def _trial_lengths(scenario: Scenario, given: Mapping[str, Any]) -> dict[str, fl
 
 
 def _round_s(scenario: Scenario) -> float:
-    """Estimate the time of a client's round. It is infinite if a short run could miss a rare or late event."""
+    """Estimate the time of a client's round. It is infinite across regions, and if a rare event could be missed."""
     try:
         geography, entries = network_and_entries(scenario)
         profile = find_profile(scenario.profile)
     except ConfigError:  # planning reports it
         return math.inf
+    longest_rtt_ms = 2 * max(map(max, geography.one_way_ns)) / 1e6
+    if round(longest_rtt_ms, 3) > max(_REGION_RTT_MS, scenario.zone_rtt_ms):
+        return math.inf
+
     options = [entry.all_options(len(geography.replicas)) for entry in entries]
 
     def any_has(name: str) -> bool:

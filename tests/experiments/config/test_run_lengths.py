@@ -50,6 +50,8 @@ def lengths(scenario):
         ({"profile": {"fsync_percentiles_ms": {"p50": 1, "p99": 2, "max": 2000}}}, FULL),
         ({"options": {"raft": {"snapshot_every": 50_000}}}, FULL),
         ({"client_sites": ["Tokyo"]}, FULL),
+        ({"sites": ["Frankfurt", "London", "Paris"]}, FULL),
+        ({"sites": ["Virginia:2", "Ohio"], "clients": 100}, FULL),
         ({"sites": ["Virginia", "Ohio", "Oregon"], "clients": 500}, FULL),
     ],
 )
@@ -69,6 +71,7 @@ def test_a_trace_is_replayed_in_full(tmp_path):
         ({}, (0.5, 1, 1)),
         ({"faults": ["pause:leader"]}, (0.5, 1, 1)),
         ({"zone_rtt": 30}, (1, 2, 2)),
+        ({"sites": ["Virginia:2", "Ohio"]}, (1, 2, 2)),
         ({"rate": 100}, (1, 2, 2)),
         ({"at": 3}, (1, 3, 2)),
         ({"faults": ["crash:leader@2"]}, (1, 2, 2)),
