@@ -23,6 +23,12 @@ def captions(run):
     """Yield the name, the text and the expected notes of each caption for a paper."""
     kind = kind_of(run.folder)
     if kind == "study":
+        x, *others = run.keys
+        where = {key: str(run.results[key].iloc[0]) for key in others}
+        yield x, consensus_bench.plot(run.folder, x, where=where).caption, run.notes
+        for name in run.whole_figures():
+            for stem, chart in consensus_bench.plot(run.folder, charts=name).charts.items():
+                yield stem, chart.caption, run.notes
         return
     for fault in run.faults if kind == "failover" else [""]:
         notes = [note for note in run.notes if note.fault in ("", fault)]

@@ -186,6 +186,8 @@ def plot(
     for name in labels or ():
         if name not in (*shown, *result.values, result.spec.x):  # not an error: several plots may share their labels
             print_note(f"--label {name} is not used; this plot shows {', '.join(shown)}")
+    for warning in StudyReport(path).recorded.warnings:
+        print_note(warning)
     if missing := unfinished_runs(path):
         print_note(f"{missing:,} runs of the study are not finished; {how_to_finish(path)}")
     if out:

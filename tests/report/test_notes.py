@@ -1,15 +1,21 @@
 """A result's notes reach every output. The pinned commands check the same for more kinds of runs."""
 
+import json
 import pickle
 from pathlib import Path
 
 import pytest
+from blank_figures import skip_rendering
+from note_outputs import FLAG, captions
 
 import consensus_bench
+from consensus_bench.experiments.config.ignored import for_manifest
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.inputs.notices import Doubt
 from consensus_bench.report import write_comparison
 from consensus_bench.report.answers.answer import Answer
 from consensus_bench.report.common.caveats import COORDINATED_OMISSION
-from consensus_bench.report.common.notes import Note, as_notes, condition, facts
+from consensus_bench.report.common.notes import Note, as_notes, condition, facts, input_note
 from consensus_bench.report.winners.decision import Decision
 
 REFERENCE = Path(__file__).parents[2] / "results/reference"
@@ -40,6 +46,47 @@ def test_an_answer_keeps_its_caveats_and_notes_with_the_numbers():
     assert {note: note.kind for note in answer.notes} == {"b": "warning", "c": "condition", "d": "caveat"}
     assert {(note.metric, note.fault) for note in answer.notes} == {("failover", "f")}
     assert answer.as_data()["causes"] == ["a", "b"]
+
+
+def test_a_manifest_keeps_the_facts_of_its_warnings():
+    stored = for_manifest(["--x is ignored", Doubt("a; use --y", "A.")]) | {"topology": {"warnings": ["see --z"]}}
+    notes = [input_note(each) for each in Manifest.of(json.loads(json.dumps(stored))).warnings]
+    assert notes == ["--x is ignored", "a; use --y", "see --z"]
+    assert facts(notes) == "A. The latency table may contain errors."
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("settings", "words"),
+    [
+        ({"topology": "lab.csv", "sites": "a,b,c"}, ["latency table"]),
+        ({"workload": "ycsb-a", "zipf_constant": 0.5, "faults": "crash:follower@0.1"}, ["uniform", "before the load"]),
+        ({"sites": "Virginia:3", "jitter": "empirical"}, ["no jitter"]),
+        ({"profile": {"fsync_percentiles_ms": {"p99": 2, "max": 3}}}, ["fsync times"]),
+        ({"protocols": "raft,epaxos", "faults": "hand-over:leader@1,to=Dublin"}, ["is skipped"]),
+    ],
+)
+def test_a_doubtful_input_reaches_json_and_captions(settings, words, tmp_path, monkeypatch):
+    skip_rendering(monkeypatch)
+    monkeypatch.chdir(tmp_path)
+    Path("lab.csv").write_text("source,destination,rtt_ms\na,b,10\nb,c,10\na,c,90\n")
+    settings = SMALL | {"duration": 2, "rate": 20} | settings
+    compared = consensus_bench.compare(**settings, no_sweeps=True)
+    studied = consensus_bench.study({"size": [8, 16]}, **settings)
+    [chart, *_] = consensus_bench.plot(compared, "distribution").charts.values()
+
+    for result, caption in (compared, chart.caption), (studied, consensus_bench.plot(studied, "size").caption):
+        assert not FLAG.search(caption)
+        for each in words:
+            note = next(note for note in result.notes if each in note.fact)
+            assert note.fact in caption
+            assert note in result.to_dict()["warnings"]
+
+
+@pytest.mark.slow
+def test_the_captions_of_elections_name_the_options_that_they_lack(tmp_path):
+    result = consensus_bench.elections(protocol="raft-etcd", runs=10, jobs=1, out=tmp_path)
+    assert ["not its election times" in text for _, text, _ in captions(result.run)] == [True, True]
 
 
 @pytest.mark.slow

@@ -70,6 +70,7 @@ from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.experiments.throughput.tables import CAPACITY_FILES, write_capacity
 from consensus_bench.experiments.throughput.tasks import Findings, Search, scorecard_searches
 from consensus_bench.experiments.throughput.variants import Variants, by_protocol, do_run_or_variants, stored_variants
+from consensus_bench.inputs.notices import with_facts
 
 FILES: Final = (
     *COMPARE_FILES,
@@ -372,7 +373,8 @@ class _Comparison:
             "crash": crash_settings(setup.scenario, largest_rtt_ms(setup)),
             "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
         }
-        manifest |= for_manifest([*manifest.get("ignored_settings", ()), *_early_faults(runs)])
+        stored = with_facts(manifest.get("ignored_settings", ()), manifest.get("warning_facts", {}))
+        manifest |= for_manifest([*stored, *_early_faults(runs)])
         if setup.scenario.faults:
             for run in runs:
                 if run.purpose == "main" and run.key in results and (numbers := results[run.key].numbers):

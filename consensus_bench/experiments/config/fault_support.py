@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.inputs.notices import Doubt
 from consensus_bench.simulation.faults.kinds import KINDS, Crash, DiskFault, Fault
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
@@ -34,7 +35,8 @@ def unsupported_faults(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> 
     faults = _possible_faults(scenario).values()
     for fault in {fault.kind: fault for fault in faults}.values():
         if labels := _ignoring(fault, entries):
-            yield f"{fault.kind} is skipped for {', '.join(labels)}: it is not supported"
+            warning = f"{fault.kind} is skipped for {', '.join(labels)}: it is not supported"
+            yield Doubt(warning, f"The fault {warning}.")
     fragile = [entry.label for entry in entries if not entry.protocol.repairs_disks]
     if fragile and any(map(_damages_disk, faults)):
         yield f"a lost or damaged disk can violate safety in {', '.join(fragile)}: disk repair is not supported"

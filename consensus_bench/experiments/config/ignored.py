@@ -12,7 +12,7 @@ from consensus_bench.experiments.config.fields import Condition, Config, Setting
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.upgrades.releases import default_values
-from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.notices import Doubt, warn_once
 from consensus_bench.inputs.workloads.sources import parse_workload, source_table
 from consensus_bench.simulation.faults.effects import Diagnosis
 from consensus_bench.simulation.groups.layout import GROUP_OPTIONS, Layout
@@ -41,10 +41,8 @@ def ignored_settings(setup: Setup) -> dict[str, str]:
     scenario = setup.scenario
     found = ignored_fields(scenario, setup)
     if setup.workload.keys == "scrambled" and 0 < setup.workload.skew < _LEAST_YCSB_SKEW:
-        found["workload.zipf_constant"] = (
-            f"YCSB's keys are nearly uniform with a Zipfian constant below {_LEAST_YCSB_SKEW}; "
-            "for that skew, use --workload zipf"
-        )
+        fact = f"YCSB's keys are nearly uniform with a Zipfian constant below {_LEAST_YCSB_SKEW}"
+        found["workload.zipf_constant"] = Doubt(f"{fact}; for that skew, use --workload zipf", f"{fact}.")
     for table in scenario.declared().values():
         for entry, conditions in table.entry_needs.items():
             name = f"{table.key}.{entry}"
@@ -74,21 +72,27 @@ def not_used_by(command: str, setting: Setting) -> str:
 def warn_of(sentences: Iterable[str]) -> None:
     """Print each sentence as a warning."""
     for sentence in sentences:
-        warn_once(sentence)
+        warn_once(str(sentence))
 
 
 def warn_of_tiny_timeouts(diagnoses: Iterable[Diagnosis]) -> list[str]:
     """Print and return a warning for each user process that seems to count time in another unit."""
     names = dict.fromkeys(name for each in diagnoses for name in each.tiny_timeouts)
     hint = "time is in nanoseconds, so use sim.seconds() or sim.milliseconds()"
-    sentences = [f"process {name} waits for less than 1 µs: {hint}" for name in names]
+    waits = "waits for less than 1 µs"
+    sentences: list[str] = [Doubt(f"process {name} {waits}: {hint}", f"A user process {waits}.") for name in names]
     warn_of(sentences)
     return sentences
 
 
-def for_manifest(sentences: Iterable[str]) -> dict[str, list[str]]:
-    """The manifest's entry, from which the report repeats the warnings."""
-    return {"ignored_settings": found} if (found := list(sentences)) else {}
+def for_manifest(sentences: Iterable[str]) -> dict[str, Any]:
+    """The manifest's entries, from which every output repeats the warnings."""
+    found = list(dict.fromkeys(sentences))
+    entries = {
+        "ignored_settings": [str(each) for each in found],
+        "warning_facts": {str(each): each.fact for each in found if isinstance(each, Doubt)},
+    }
+    return {key: value for key, value in entries.items() if value}
 
 
 def _unmet(conditions: Iterable[Condition], resolved: Any) -> Condition | None:

@@ -27,7 +27,7 @@ from consensus_bench.experiments.config.measured_disks import (
 from consensus_bench.experiments.config.toml import parse_toml
 from consensus_bench.inputs.disks.measurement import Disk, Measurement
 from consensus_bench.inputs.disks.members import MEMBER, assigned, several_disks
-from consensus_bench.inputs.notices import note_reading, warn_once
+from consensus_bench.inputs.notices import Doubt, note_reading, warn_and_keep, warn_once
 from consensus_bench.simulation.percentiles import mean_ms
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile, in_version_1, profile_names
 from consensus_bench.topology.deployment import matching_sites
@@ -127,7 +127,7 @@ def at_replicas(profile: Profile, topology: Topology, replicas: Sequence[str]) -
     for where, disk in _disks_with_percentiles(profile).items():
         at_site = f" at {where}" if where else ""
         for warning in implausible_times(disk):
-            warn_once(f"profile {profile.name}{at_site}: {warning}")
+            warn_and_keep(Doubt(f"profile {profile.name}{at_site}: {warning}", "The fsync times are doubtful."))
     if not profile.sites:
         return profile
 

@@ -41,7 +41,7 @@ from consensus_bench.experiments.config.roles import (
 )
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.notices import Doubt, kept_warnings, warn_and_keep, warn_once
 from consensus_bench.inputs.workloads.reading import announce_reading
 from consensus_bench.inputs.workloads.trace_replay import Replay, default_client_sites, plan_replay, trace_sites
 from consensus_bench.simulation.faults import AnyFault
@@ -89,6 +89,8 @@ class Setup(msgspec.Struct, frozen=True, metaclass=RenamedFields):
     """Each option that has no effect, as LABEL.NAME and a sentence on it."""
     own_leaders: dict[str, tuple[int, str]] = {}
     """What replaces ``first_leader`` and ``leader_choice`` for a protocol whose clients count replies, by its label."""
+    warnings: tuple[str, ...] = ()
+    """The warnings on the workload, the disks, the jitter and unsupported faults."""
 
     def for_protocol(self, label: str) -> Setup:
         """The setup with the initial leader of one protocol."""
@@ -164,7 +166,9 @@ class _Leaders(NamedTuple):
 def prepare(scenario: Scenario, where: str = "", load: Callable[..., Topology] = load_topology) -> Setup:
     """Resolve ``scenario``, loading its topology with ``load``. ``where`` is the prefix of any ``ConfigError``."""
     try:
-        return _prepare(scenario, load)
+        with kept_warnings() as warnings:
+            setup = _prepare(scenario, load)
+        return msgspec.structs.replace(setup, warnings=tuple(warnings))
     except ConfigError as error:
         raise ConfigError(f"{where}: {error}" if where else str(error)) from error
 
@@ -207,8 +211,10 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     faults = _resolve_faults(scenario, cluster, selected)
     profile = at_replicas(find_profile(scenario.profile), selected, sites)
 
-    for warning in (*ineffective_options(scenario, entries), *unsupported_faults(scenario, entries)):
+    for warning in ineffective_options(scenario, entries):
         warn_once(warning)
+    for warning in unsupported_faults(scenario, entries):
+        warn_and_keep(warning)
     doubts = warn_of_contradictions(topology, sites, client_sites)
 
     return Setup(
@@ -405,10 +411,11 @@ def _empirical_spread(topology: Topology) -> tuple[tuple[Any, ...], ...]:
                 f"jitter 'empirical': topology {topology.name} has no latency distribution for these sites; "
                 "it needs stddev beside a mean, or p90 beside a median; otherwise use lognormal:CV"
             )
-        warn_once(
+        warning = (
             "--jitter empirical: links between zones have no measured distribution, so this run has no jitter; "
             "use --jitter lognormal:0.1"
         )
+        warn_and_keep(Doubt(warning, "The links between zones have no jitter."))
     return tuple(rows)
 
 

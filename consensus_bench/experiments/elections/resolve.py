@@ -16,7 +16,7 @@ from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
 from consensus_bench.experiments.elections.trial import Range, Trial
 from consensus_bench.experiments.upgrades.scenarios import VERSION
-from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.notices import Doubt, table_doubts, warn_once
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.matrix import ZONE_RTT_MS
@@ -104,10 +104,9 @@ def _departure(e: Elections, options: dict[str, Any]) -> str:
         missing += [name for name in BASIC if not options[name]]
     if not missing:
         return ""
-    return (
-        f"elections runs {e.protocol} without {', '.join(missing)}, so these are not its election times; "
-        f"`consensus-bench failover --protocols {shlex.quote(e.protocol)}` honours these options"
-    )
+    runs = f"runs {e.protocol} without {', '.join(missing)}, so these are not its election times"
+    advice = f"`consensus-bench failover --protocols {shlex.quote(e.protocol)}` honours these options"
+    return Doubt(f"elections {runs}; {advice}", f"The experiment {runs}.")
 
 
 def _pair(bounds: Range) -> str:
@@ -138,7 +137,7 @@ def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...],
     if e.servers is not None and e.servers != len(sites):
         raise ConfigError(f"--replicas {e.servers}: {len(sites)} sites are given; omit --replicas")
     delays_ns = topology.select(sites).delays_ns()
-    return sites, delays_ns, None, [*topology.warnings, *warn_of_contradictions(topology, sites)]
+    return sites, delays_ns, None, table_doubts([*topology.warnings, *warn_of_contradictions(topology, sites)])
 
 
 def one_way_bounds(text: str) -> Range:

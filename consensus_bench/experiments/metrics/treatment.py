@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
+from consensus_bench.inputs.notices import Doubt
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import InstantaneousFault
 from consensus_bench.simulation.faults.parsing import fault_line
@@ -57,4 +58,5 @@ def faults_before_load(settings: Settings) -> list[str]:
     if not early:
         return []
     which = f"the fault {early[0]} begins" if len(early) == 1 else f"{len(early)} faults begin"
-    return [f"{which} before the load, which starts at {load_s:g} s; shorten --warmup or inject later"]
+    when = f"before the load, which starts at {load_s:g} s"
+    return [Doubt(f"{which} {when}; shorten --warmup or inject later", f"A fault begins {when}.")]

@@ -24,6 +24,7 @@ from consensus_bench.experiments.placement.system_settings import (
 from consensus_bench.experiments.placement.timeouts import Timeouts, farthest_pair, timeouts_for
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.inputs.disks.stalls import Stalls
+from consensus_bench.inputs.notices import table_doubts
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
@@ -211,7 +212,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     @property
     def input_warnings(self) -> list[str]:
         """The warnings on the settings and the latency table, which are also logged."""
-        return [*self.setting_warnings, *self.topology.warnings]
+        return [*self.setting_warnings, *table_doubts(self.topology.warnings)]
 
     @property
     def violations(self) -> list[str]:

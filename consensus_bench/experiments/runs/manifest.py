@@ -13,7 +13,6 @@ import msgspec
 
 from consensus_bench.experiments.config.catalogue import about, fault_meanings
 from consensus_bench.experiments.config.command_line import replay_command
-from consensus_bench.experiments.config.fault_support import unsupported_faults
 from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.roles import combined, why_missing
@@ -178,7 +177,7 @@ def _roles(setup: Setup) -> dict[str, Any]:
 def manifest_settings(setup: Setup, diagnoses: Iterable[Diagnosis] = ()) -> dict[str, Any]:
     """Return the settings for a manifest, including those that were chosen automatically."""
     scenario = setup.scenario
-    ignored = [*ignored_settings(setup).values(), *unsupported_faults(scenario, setup.entries)]
+    ignored = [*ignored_settings(setup).values(), *setup.warnings]
     return {
         "seeds": scenario.seeds,
         **_protocol_settings(setup),

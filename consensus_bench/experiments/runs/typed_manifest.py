@@ -17,6 +17,7 @@ from consensus_bench.contract.options import option_value
 from consensus_bench.contract.text import Explained
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.inputs.notices import table_doubts, with_facts
 from consensus_bench.topology.matrix import Location
 
 _DEFAULT: Final = Scenario()
@@ -219,6 +220,7 @@ class Manifest(msgspec.Struct, frozen=True):
     workload: RecordedWorkload = msgspec.field(default_factory=RecordedWorkload)
     workload_reading: list[str] = []
     ignored_settings: list[str] = []
+    warning_facts: dict[str, str] = {}
     trace: dict[str, str | int] = {}
     profile: _Profile = msgspec.field(default_factory=_Profile)
     jitter: str = ""
@@ -274,7 +276,7 @@ class Manifest(msgspec.Struct, frozen=True):
     @property
     def warnings(self) -> list[str]:
         """The warnings about the settings and the latency table."""
-        return [*self.ignored_settings, *self.topology.warnings]
+        return [*with_facts(self.ignored_settings, self.warning_facts), *table_doubts(self.topology.warnings)]
 
     def sites_with(self, role: str) -> list[str]:
         """Return the sites of the "witnesses", "learners" or "preferred_leaders"."""

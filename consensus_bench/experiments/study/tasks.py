@@ -16,7 +16,6 @@ from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import display_name, find_protocol, make_options, user_digest
 from consensus_bench.experiments.comparison.scorecard import has_unanswered, leader_changes
 from consensus_bench.experiments.config.command_line import replay_command
-from consensus_bench.experiments.config.fault_support import unsupported_faults
 from consensus_bench.experiments.config.ignored import ignored_fields, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.experiments.config.resolve import Setup, split_entry
 from consensus_bench.experiments.config.run_list import Run, plan
@@ -48,7 +47,7 @@ from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.tables import CAUSE, Maximum, all_up_to_date, capacity_range, cause, maximum
 from consensus_bench.experiments.throughput.tasks import PILOT_RATE, Findings, Search
 from consensus_bench.experiments.upgrades.scenarios import recorded_options
-from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.notices import table_doubts, warn_once
 from consensus_bench.simulation.world import Settings
 from consensus_bench.topology.closed_forms import Roles
 from consensus_bench.verification import Check
@@ -392,14 +391,14 @@ def work_at(
         for point, setup in setups(data, points, where, throughput.Throughput.of):
             on_setup(setup)
             ignored.append(ignored_settings(setup))
-            doubts += [*setup.topology.warnings, *unsupported_faults(setup.scenario, setup.entries)]
+            doubts += [*table_doubts(setup.topology.warnings), *setup.warnings]
             yield point, [CapacitySearch(search) for search in searches(setup)]
         return
     for point, setup in setups(data, points, where):
         on_setup(setup)
         scenario = setup.scenario
         ignored.append(ignored_settings(setup))
-        doubts += [*setup.topology.warnings, *unsupported_faults(scenario, setup.entries)]
+        doubts += [*table_doubts(setup.topology.warnings), *setup.warnings]
         if isinstance(scenario, failover.Failover):
             yield point, [FaultTrial(trial, scenario) for trial in trials(setup)]
         else:

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from consensus_bench.inputs.notices import note_reading, warn_once
+from consensus_bench.inputs.notices import note_reading, warn_and_keep
 from consensus_bench.inputs.workloads.sources import ycsb_of
 from consensus_bench.inputs.workloads.trace_replay import Replay
 from consensus_bench.simulation.workload import Workload
@@ -32,7 +32,7 @@ def announce_reading(workload: Workload, replay: Replay | None, client_sites: in
     if notes:
         note_reading(workload.name, "; ".join(notes))
     for warning in warnings:
-        warn_once(f"{workload.name}: {warning}")
+        warn_and_keep(f"{workload.name}: {warning}")
         lines.append(f"Warning: {workload.name}: {warning}")
     _COLLECTED.get({}).update(dict.fromkeys(lines))
     return tuple(lines)

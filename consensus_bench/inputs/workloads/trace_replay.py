@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.inputs.notices import warn_once
+from consensus_bench.inputs.notices import Doubt, warn_and_keep
 from consensus_bench.inputs.workloads.sources import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
 from consensus_bench.inputs.workloads.trace_file import NO_SIZE, TraceFile
 from consensus_bench.inputs.workloads.trace_layout import NONE, flag
@@ -141,7 +141,8 @@ def plan_replay(
         end_s = trace_end_s(workload, scenario.warmup)
         tolerated_idle_s = 0.02 * measured_s  # lowers the throughput by at most 2 %
         if scenario.duration > end_s + tolerated_idle_s:
-            warn_once(f"{workload.name} ends at {end_s:g} s, but throughput is averaged until {scenario.duration:g} s")
+            ends = f"ends at {end_s:g} s, but throughput is averaged until {scenario.duration:g} s"
+            warn_and_keep(Doubt(f"{workload.name} {ends}", f"The trace {ends}."))
     return replay._replace(reading=(summary, *trace.assumptions), warnings=(*trace.warnings, *warnings))
 
 

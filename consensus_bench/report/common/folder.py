@@ -13,7 +13,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.limits import limit_sections
 from consensus_bench.report.common.live_notes import live_notes
-from consensus_bench.report.common.notes import Note, as_notes, notes_among
+from consensus_bench.report.common.notes import Note, as_notes, input_note, notes_among
 from consensus_bench.report.common.page import WIDTH, Section, print_section, section_html
 from consensus_bench.report.common.style import PANEL, RC, legend_above, literal_text, svg
 from consensus_bench.report.common.whole_figures import WholeFigure
@@ -126,7 +126,7 @@ class Folder(Analysis):
     def notes(self) -> list[Note]:
         """The conditions, warnings and caveats, each with its ``kind``, ``fact`` and ``advice``."""
         found = [
-            *(Note("", warning) for warning in self.recorded.warnings),  # they concern flags and files
+            *map(input_note, self.recorded.warnings),
             *notes_among(self.setup_lines()),
             *as_notes(self.summary_section().warnings),
             *self._metric_notes(),

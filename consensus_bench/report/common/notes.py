@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from copy import copy
 from typing import Literal, Self
 
+from consensus_bench.inputs.notices import Doubt
+
 _Kind = Literal["warning", "condition", "caveat"]
 
 
@@ -47,6 +49,13 @@ class Note(str):
 def condition(fact: str, advice: str = "") -> Note:
     """Return a note that only informs."""
     return Note(fact, advice, "condition")
+
+
+def input_note(warning: str) -> Note:
+    """Return a warning on the inputs as a note. Its text may name flags and files, so all of it counts as advice."""
+    note = Note("", str(warning))
+    note.fact = warning.fact if isinstance(warning, Doubt) else ""
+    return note
 
 
 def as_notes(sentences: Iterable[str], kind: _Kind = "warning", metric: str = "", fault: str = "") -> list[Note]:

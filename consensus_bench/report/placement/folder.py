@@ -13,8 +13,9 @@ from consensus_bench.experiments.config.resolve import topology_of
 from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.inputs.notices import with_facts
 from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.notes import Note
+from consensus_bench.report.common.notes import Note, input_note
 from consensus_bench.report.common.page import MISSING, Section, Table, number
 from consensus_bench.report.common.style import figure_inches, new_figure
 from consensus_bench.report.common.whole_figures import WholeFigure
@@ -45,6 +46,7 @@ class _PlanFile(msgspec.Struct):
     plans: list[dict[str, Any]]
     limits: list[LimitVerdict] = []
     warnings: list[str] = []
+    warning_facts: dict[str, str] = {}
     notes: list[_SavedNote] = []
 
 
@@ -107,5 +109,5 @@ class PlanFolder(Folder):
             "Latency from network delays.", ["protocol", "replicas", "leader", "mean ms", "worst ms"], rows, 3
         )
         text = ["plan.html has the map and the simulated results.", *self._metric_notes()]
-        warnings: list[str] = [Note("", each) for each in self._saved.warnings]  # they may name flags
+        warnings: list[str] = [*map(input_note, with_facts(self._saved.warnings, self._saved.warning_facts))]
         return Section("plan", "Deployments", text, headline=[table], warnings=warnings)

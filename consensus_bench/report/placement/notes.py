@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from consensus_bench.experiments.placement.results import Plan
-from consensus_bench.report.common.notes import Note, as_notes, notes_among
+from consensus_bench.report.common.notes import Note, as_notes, input_note, notes_among
 from consensus_bench.report.common.page import Section
 from consensus_bench.report.placement.answer import ranking_notes
 from consensus_bench.report.placement.system import settings_notes, system_sections
@@ -20,7 +20,7 @@ def plan_notes(plan: Plan) -> list[Note]:
     """Return each note once, in the terminal's order."""
     in_sections = [line for section in system_sections(plan) for line in (_result(section), *section.text)]
     found = [
-        *(Note("", warning) for warning in plan.input_warnings),  # they concern flags and files
+        *map(input_note, plan.input_warnings),
         *search_warnings(plan),
         *ranking_notes(plan),
         *settings_notes(plan),

@@ -267,7 +267,7 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
     named = plan.named.found
     today = plan.today
     notes = plan_notes(plan)
-    warnings = [str(note) for note in notes if note.kind == "warning"]
+    warnings = {str(note): note.fact for note in notes if note.kind == "warning"}
 
     def plans(each: Deployment) -> list[dict[str, Any]]:
         fields = {name: getattr(each, name) for name in each.__struct_fields__ if name != "protocols"}
@@ -294,7 +294,7 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         "system": _system_as_data(plan) if plan.system else None,
         "etcd_timeout": plan.etcd_timeout and choice_as_data(plan.etcd_timeout, plan.stalls),
         "monthly_traffic": plan.monthly_traffic and _month_as_data(plan, plan.monthly_traffic),
-        **({"warnings": warnings} if warnings else {}),
+        **({"warnings": [*warnings], "warning_facts": warnings} if warnings else {}),
         "notes": [note.as_data() for note in notes if note.kind != "warning"],
         "traffic": [
             {
