@@ -175,12 +175,12 @@ def _downtime(plan: Plan) -> Section:
     timeouts = "the recommended settings"
     if plan.conditions_of(plan.deployable_first[0]).system is None:
         timeouts = "the network's timeouts, not a system's"
-    caption = f"With {timeouts}: clients at the other sites / at the crashed site"
+    caption = f"With {timeouts}: clients at the surviving sites / at the crashed site"
     return Section("downtime", title, [text], [Table(caption, columns, rows)])
 
 
 def _worst_region(topology: Topology, validation: Validation) -> tuple[str, str]:
-    """Return the longest downtimes after the loss of a region, and the region that is worst for the other sites."""
+    """Return the longest downtimes after the loss of a region, and the region that is worst for the surviving sites."""
     regions = list(validation.downtime_ms)
     at_others = validation.other_sites_ms
     worst = max(regions, key=lambda region: at_others.get(region, 0), default="")
