@@ -107,7 +107,8 @@ def _stalls(maximum: ExplainedMaximum) -> str:
     """Explain a CPU that limits the load although it is not full, if it mostly executes commands."""
     cost_us = maximum.cost.bottleneck_us_per_op or 0
     busy = maximum.capacity.ops * cost_us / 1e6
-    mostly_executes = 2 * (maximum.cost.message_us_per_op or 0) < cost_us
+    message_us = maximum.cost.message_us_per_op
+    mostly_executes = message_us is not None and 2 * message_us < cost_us
     if maximum.resource == CPU and busy < BUSY and mostly_executes:
         return f"; it is only {100 * busy:.0f} % busy, because {_SHARED_CORE}"
     return ""

@@ -39,8 +39,8 @@ def capacities(searches: Frame, protocols: Sequence[str], rough: Collection[str]
 
 def _of_seed(row: Row) -> Capacity:
     ops: float = row["max_throughput_ops"]
-    low = row.get("low_ops", ops)
-    high = math.inf if row.get("bottleneck") == NOT_SATURATED else row.get("high_ops", ops)
+    low: float = row.get("low_ops", ops)
+    high: float = math.inf if row.get("bottleneck") == NOT_SATURATED else row.get("high_ops", ops)
     return Capacity(ops, ops if math.isnan(low) else low, ops if math.isnan(high) else high)
 
 

@@ -118,7 +118,9 @@ def test_the_range_of_a_maximum(protocol, resource, variant, expected):
     search = replace(planned(profile={"dependency_us": 1}, protocols=[protocol]), variant=variant)
     found = probe(500, cpu=0.5, dependency_cpu=0.1 if protocol == "epaxos" else 0)
     capacity = Capacity(1000.04 if protocol == "raft" else 1000, resource, 0, found)
-    found = capacity_range(SimpleNamespace(search=search, capacity=capacity, is_limited_by_key=resource == "hot key"))
+    found = capacity_range(
+        SimpleNamespace(search=search, capacity=capacity, is_limited_by_key=resource == "hot key", target_range=None)
+    )
     assert found == pytest.approx(expected, abs=0.11)
 
 
