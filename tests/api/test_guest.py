@@ -12,6 +12,7 @@ REFERENCE = Path(__file__).parents[2] / "results" / "reference"
 SMALL = {"protocols": "raft", "sites": "Virginia,Ohio,Oregon", "clients": 1, "runs": 1, "jobs": 1}
 
 
+@pytest.mark.slow
 def test_the_columns_of_scores_do_not_depend_on_the_number_of_operations():
     def scores(count):
         run = consensus_bench.load(REFERENCE)

@@ -44,6 +44,7 @@ def test_a_default_comparison_can_be_planned(spec):
     assert plan(prepare(make_scenario({"protocols": [spec], "sites": "us-east-1a,us-east-1b,us-east-1c"})))
 
 
+@pytest.mark.slow
 def test_unused_options_do_not_change_a_failover(spec, tmp_path):
     protocols = [f"mine={spec}", f"plain={tmp_path}/mine.py:MiniRaft"]
     result = consensus_bench.failover(protocols=protocols, at=2, duration=8, out=tmp_path / "run", **SMALL)

@@ -148,7 +148,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         fixed="does not affect a run")] = 0.0
     duration: Annotated[float, Setting(
         "Set the simulated time of each run, including the warm-up. With faults, the default grows with the election "
-        "and client timeouts. Without this setting, runs between nearby sites are shortened.", "SECONDS", "Runs",
+        "and client timeouts. Without this setting, runs within one region are shortened.", "SECONDS", "Runs",
         common=True, above=0, most=MAX_DURATION_S, always_saved=True)] = 16.0
     warmup: Annotated[float, Setting(
         "Exclude this much simulated time from the measurements. An open loop starts halfway through it.", "SECONDS",
