@@ -13,7 +13,7 @@ VARIANTS = "consensus_bench/checking/attacks/rules"
 """A broken variant is one more tier of its protocol."""
 OF_LIBRARIES = {
     *("_asdict", "_fields", "_make", "_replace", "_exit"),
-    *("_active_proc", "_generator", "_now", "_ok", "_queue", "_value"),  # SimPy's
+    *("_active_proc", "_eid", "_generator", "_now", "_ok", "_queue", "_value"),  # SimPy's
 }
 
 
