@@ -17,6 +17,7 @@ from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.impact import site_groups, worst_per_trial
+from consensus_bench.report.common.trials import lacks_quorum
 from consensus_bench.report.failover.conclusions import fault_title
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.player.scene import Panel, Scene, Step
@@ -137,7 +138,7 @@ def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Sce
     world = stored.record(subject, window.start_ns, latest_ns)
     trial = _trial(subject, world, window, fault_ns, row["unavailable_ms"], [results.sites.index(row["site"])])
     title = fault_title(results, fault, protocol)
-    panel = _panel(trial)
+    panel = _panel(trial, row["no_quorum_ms"] if lacks_quorum(worst)[row.name] else 0)
     if not row["downtime_ms"]:
         panel.result = f"An ordinary gap of {row['unavailable_ms']:,.0f} ms"
     if not any(step.mark in ("crash", "partition") and step.t == 0 for step in panel.steps):
@@ -217,7 +218,7 @@ def _gap_length_ns(gap: tuple[int, int, int | None]) -> int:
     return end_ns - begin_ns
 
 
-def _panel(trial: Trial) -> Panel:
+def _panel(trial: Trial, no_quorum_ms: float = 0) -> Panel:
     """Show the election and the first response after it or, without an election, the first recovered commit."""
     calls = trial.calls
     elected = [call for call in trial.noting("elected") if call.at_ns <= trial.response.arrive_ns]
@@ -248,12 +249,12 @@ def _panel(trial: Trial) -> Panel:
     builder = PanelBuilder(trial.subject, trial.world, trial.fault_ns, path)
     panel = builder.build(shown, messages, responses)
     panel.result = f"Downtime {(trial.response.arrive_ns - trial.silent_ns) / 1e6:,.0f} ms"
-    panel.summary = _summary(trial, builder, panel, bool(elected), recovered)
+    panel.summary = _summary(trial, builder, bool(elected), recovered) + _longest_part(panel, no_quorum_ms)
     return panel
 
 
-def _summary(trial: Trial, builder: PanelBuilder, panel: Panel, has_election: bool, recovered: Call | None) -> str:
-    """Describe the gap, what happens in place of an election, and the longest part of the path."""
+def _summary(trial: Trial, builder: PanelBuilder, has_election: bool, recovered: Call | None) -> str:
+    """Describe the gap, and what happens in place of an election."""
     where = "" if trial.site is None else f" in {trial.subject.clients[trial.site]}"
     silent_ms = builder.ms(trial.silent_ns)
     response_ms = builder.ms(trial.response.arrive_ns)
@@ -263,11 +264,17 @@ def _summary(trial: Trial, builder: PanelBuilder, panel: Panel, has_election: bo
         summary += f" Recovery commits the first unfinished command after {builder.ms(recovered.at_ns):,.0f} ms."
     elif not has_election:
         summary += " No replica starts an election or a recovery."
-
-    if panel.path:
-        longest = max(panel.path, key=lambda leg: leg.t1 - leg.t0)
-        summary += f" Longest part: {longest.text}, {longest.t1 - longest.t0:,.0f} ms."
     return summary
+
+
+def _longest_part(panel: Panel, no_quorum_ms: float) -> str:
+    """Without a quorum, the path leads through timers that expire in vain, so they are not the cause."""
+    if no_quorum_ms:
+        return f" No majority can serve the site for {no_quorum_ms:,.0f} ms."
+    if not panel.path:
+        return ""
+    longest = max(panel.path, key=lambda leg: leg.t1 - leg.t0)
+    return f" Longest part: {longest.text}, {longest.t1 - longest.t0:,.0f} ms."
 
 
 def _receivers(calls: list[Call]) -> set[Call]:

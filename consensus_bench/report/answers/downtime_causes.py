@@ -37,7 +37,8 @@ def downtime_causes(trials: Frame, spread_ms: float, event: str = "crash", stall
     quickest = decide_downtime(paired or times, spread_ms=spread_ms).winners or tuple(usual)
     best = min(quickest, key=lambda name: usual[name].sum())
 
-    sentences = [*_longest_phases({name: phases_of(by_protocol[name]).median() for name in quickest}, stalled, event)]
+    median_phases = {name: phases_of(by_protocol[name]).apply(median_trial) for name in quickest}
+    sentences = [*_longest_phases(median_phases, stalled, event)]
     for name in usual:
         if name not in quickest:
             lost = _losses(usual[name] - usual[best], trials_near(by_protocol[name], 0.5), event)
@@ -46,7 +47,7 @@ def downtime_causes(trials: Frame, spread_ms: float, event: str = "crash", stall
     for name, tail in longer_tails(times).items():
         own = by_protocol[name]
         long = own.loc[phases_of(own[own["downtime_ms"] > tail.long_ms]).index]
-        if name in quickest and len(long):
+        if len(long):
             lost = _losses(phases_of(long).median() - usual[name], long, event)
             how_often = f"{len(long)} of {len(own)} {'crashes' if event == 'crash' else 'trials'}"
             sentences.append(f"In {how_often}, {display_name(name)} loses another {lost}.")

@@ -79,6 +79,7 @@ from consensus_bench.simulation.faults.kinds import AdminCommand, MachineFault
 
 _MOST_ROWS: Final = 10
 """A table of several faults has a single row for each if it would be longer."""
+_NEARLY: Final = 0.9
 _REASONS: Final = {"saturated": SATURATES, "missed by a fault": MISSED}
 
 
@@ -467,12 +468,21 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
         return ""
 
     everywhere = _timed_out(run, other_sites)
-    wait = f"wait for the client timeout of {timeout_ms / 1000:g} s"
+    wait = _timeout_effect(fault_site[fault_site["protocol"].isin(own)], timeout_ms)
     some = "" if len(own) == fault_site["protocol"].nunique() else f" under {names_of(own)}"
     if everywhere == own or not len(other_sites):
         return condition(f"All clients{some} {wait}.")
     also = f", and under {names_of(everywhere)} so do all others" if everywhere else ""
     return condition(f"Clients of the faulty replica{some} {wait}{also}.")
+
+
+def _timeout_effect(rows: Frame, timeout_ms: float) -> str:
+    """An earlier retry can also shorten an outage that ends before the timeout, as when the replica restarts."""
+    measure, _ = outage_measure(rows)
+    shortest_ms = worst_per_trial(rows, measure).groupby("protocol")[measure].agg(median_trial).min()
+    if has_measured_causes(rows) and shortest_ms < _NEARLY * timeout_ms:
+        return "recover sooner with a shorter client timeout"
+    return f"wait for the client timeout of {timeout_ms / 1000:g} s"
 
 
 def _lost_requests(trials: Frame, timeout_ms: float) -> str:

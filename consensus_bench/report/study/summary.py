@@ -174,9 +174,6 @@ def _timeouts(study: StudyValues) -> Iterator[str]:
             if elections_ms
             else f"{sentence}."
         )
-    if by_points:
-        timeouts_ms = {study.client_timeout_ms(point) for points in by_points for point in points}
-        yield f"Clients wait {span_of(timeouts_ms)} before they retry (--client-timeout)."
 
 
 def _causes(study: StudyValues, answers: _Answers) -> Iterator[str]:

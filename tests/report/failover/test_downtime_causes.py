@@ -23,6 +23,8 @@ from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.study import verdicts
 from consensus_bench.report.study.values import StudyValues
 from consensus_bench.report.winners.downtime import decide_downtime
+from consensus_bench.reruns.crashes import failover_scene
+from consensus_bench.reruns.stored_run import StoredTrials
 
 SITES = ["us-east-1", "us-west-2", "eu-west-1"]
 TIE_BREAK = f"{Path(__file__).parents[3]}/docs/examples/tie_break.py:TieBreakRaft"
@@ -48,6 +50,29 @@ def test_a_longer_tail_has_a_second_election_only_if_one_was_counted(rounds: int
     decision = decide_downtime(trials.groupby("protocol")["downtime_ms"].agg(list).to_dict(), spread_ms=1000)
     assert decision.values["long outages"] == {"raft": 8 / 75}
     assert "Raft has more long outages" in downtime_verdict(decision)
+
+
+def test_a_slightly_longer_median_does_not_hide_the_second_elections() -> None:
+    parts = [crashes("multi-paxos", 75), crashes("raft", 67, 120), crashes("raft", 8, 1720, 2)]
+    _, median, tail = downtime_causes(pd.concat(parts, ignore_index=True), 1000)
+    assert "0.12 s" in median
+    assert "8 of 75" in tail and "1.6 s" in tail
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("restart_s", "has_expired"), [(1, False), (4, True)])
+def test_nobody_waits_for_a_timeout_that_is_longer_than_the_outage(tmp_path, restart_s, has_expired) -> None:
+    found = run(tmp_path, protocols=["epaxos"], rate=30, runs=1, restart_after=restart_s, at=2, duration=9)
+    cause = client_timeout_cause(found, found.faults[0])
+    assert "client timeout" in cause
+    assert ("3 s" in cause) == has_expired
+
+
+@pytest.mark.slow
+def test_a_scene_blames_no_timer_for_a_lost_majority(tmp_path: Path) -> None:
+    run(tmp_path, protocols=["raft"], faults=["partition:all@2+4"], clients=1, runs=1, duration=12)
+    [panel] = failover_scene(StoredTrials(tmp_path, None, is_own=True), "raft", None).panels
+    assert "4,000 ms" in panel.summary and "timer" not in panel.summary
 
 
 @pytest.mark.slow

@@ -66,6 +66,11 @@ def test_the_detection_is_the_median_of_all_trials_and_not_that_of_the_median_tr
     assert "Raft 1.2 s" in cause and "EPaxos 1.6 s" in cause
 
 
+def test_the_detection_has_the_same_median_as_the_downtime_and_cannot_exceed_it():
+    rows = trials([1800, 3800], detect_ms=[1200, 3200], last_leader_ms=[1500, 3500], elect_ms=[1600, 3600])
+    assert "Raft 1.2 s" in downtime_causes(rows, 1000)[0]
+
+
 @pytest.mark.parametrize("kind", ["compare", "failover"])
 def test_the_setup_has_a_note_with_the_duration_the_timeout_and_the_first_leader(kind):
     fault = {"kind": "pause", "target": "leader", "at": "3 s", "duration": "500 ms"}
