@@ -4,14 +4,21 @@ import math
 import re
 from types import SimpleNamespace
 
+import numpy as np
 import pandas as pd
 import pytest
+from msgspec.structs import replace
 
 from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK, Cost
-from consensus_bench.experiments.throughput.search import NOT_SATURATED
-from consensus_bench.report.answers.bottlenecks import full_causes, operation_name, short_causes
+from consensus_bench.experiments.throughput.search import NO_LOAD, NOT_SATURATED
+from consensus_bench.report.answers.bottlenecks import fault_notes, full_causes, operation_name, short_causes
 from consensus_bench.report.answers.downtime_causes import downtime_causes, repeated_results, thrifty_causes
-from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
+from consensus_bench.report.answers.endings import (
+    ending_sentences,
+    misleading_medians,
+    stall_sentences,
+    unusual_endings,
+)
 from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.maxima import ExplainedMaximum
 from consensus_bench.report.winners.throughput import Capacity
@@ -143,3 +150,63 @@ def test_a_fault_that_hits_the_leader_only_at_times_has_no_one_downtime(leader_c
 )
 def test_a_value_of_only_some_protocols_names_them(names, among, text):
     assert under_each(dict.fromkeys(names, "7"), among) == text
+
+
+def test_losses_are_those_against_the_quickest_of_the_winners():
+    parts = [crashes("a", 1250, 300), crashes("b", 1200, 300), crashes("c", 3200, 300)]
+    usual, loss = downtime_causes(pd.concat(parts, ignore_index=True), 1000, "fault")
+    assert usual.startswith("Detecting the fault takes a and b")
+    assert loss == "Against b, c loses 2.0 s on detecting the fault."
+
+
+def test_a_lead_that_only_the_pairs_confirm_is_explained_too():
+    detections_ms = np.linspace(1000, 2000, 9)
+    trials = pd.concat([crashes("a", detections_ms, 300), crashes("b", detections_ms + 200, 300)])
+    paired = trials.reset_index(names="seed")
+    assert downtime_causes(paired, 1000)[1:] == ["Against a, b loses 0.20 s on detecting the crash."]
+    assert downtime_causes(paired.drop(columns="seed"), 1000)[1:] == []
+
+
+@pytest.mark.parametrize(("spread_ms", "count"), [(100, 2), (1000, 1)])
+def test_a_few_trials_explain_only_a_loss_beyond_the_spread_of_the_timers(spread_ms, count):
+    trials = pd.concat([crashes("a", 1200, 300)[:2], crashes("b", 1700, 300)[:2]], ignore_index=True)
+    assert len(downtime_causes(trials, spread_ms)) == count
+
+
+def test_a_gain_in_one_phase_does_not_hide_a_loss_in_another():
+    slower = crashes("b", 200, 1500).assign(downtime_ms=2900)
+    _, loss = downtime_causes(pd.concat([crashes("a", 1200, 300), slower], ignore_index=True), 1000)
+    assert re.findall(r"\d\.\d", loss) == ["1.2", "1.0"]
+
+
+def test_a_stalled_key_has_its_detection_without_any_election():
+    trials = crashes("a", 1600, math.nan).assign(downtime_ms=1900)
+    assert downtime_causes(trials, 1000, stalled=trials) == ["Detecting the crash takes a 1.6 s."]
+
+
+def test_unusual_endings_are_neither_recoveries_nor_outages():
+    states = ["recovered", "down", "slower", "slower", "recovered"]
+    assert unusual_endings(pd.DataFrame({"protocol": [*"aaaab"], "end_state": states})) == {"a": "2 of 4 slower"}
+
+
+def test_one_backlogged_trial_withholds_the_rank_and_says_what_it_served():
+    columns = {"end_state": ["recovered", "backlogged"], "served_ops": [50, 30], "offered_ops": 50}
+    trials = pd.DataFrame({"protocol": "a", **columns})
+    assert misleading_medians(trials) == {"a": "backlogged"}
+    assert re.findall(r"\d+", ending_sentences(trials)[0]) == ["1", "2", "30", "50"]
+
+
+@pytest.mark.parametrize(("downtime_ms", "subjects"), [(0, []), (2000, ["a"]), (math.inf, [])])
+def test_a_lost_leader_is_counted_only_with_an_outage_that_ends(downtime_ms, subjects):
+    trials = pd.DataFrame({"protocol": "a", "leader_changes": [0, 1], "other_sites_ms": [0, downtime_ms]})
+    assert [sentence.split()[0] for sentence in stall_sentences(trials)] == subjects
+
+
+def test_a_search_without_service_gives_the_recorded_cause():
+    down = replace(maximum(NO_LOAD), unserved_sites=("x",), unserved_cause="no majority")
+    [note] = fault_notes({"a": down, "b": maximum()})
+    assert note.startswith("Under a, no site") and note.endswith(": no majority.")
+
+
+def test_a_cpu_that_executes_for_just_over_half_of_its_time_is_said_not_to_be_full():
+    assert ["% busy" in full_causes({"a": cpu(us)})[0] for us in (99, 100)] == [True, False]

@@ -3,11 +3,17 @@
 import math
 from types import SimpleNamespace
 
+import numpy as np
 import pytest
 
-from consensus_bench.report.answers.answer import Answer
+from consensus_bench.report.answers.answer import ONE_DRAW, ONE_SEED, Answer, one_seed_note
 from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict, timeout_clauses
-from consensus_bench.report.answers.latency import latency_exception, latency_verdict
+from consensus_bench.report.answers.latency import (
+    latency_exception,
+    latency_verdict,
+    longest_outage,
+    price_of_availability,
+)
 from consensus_bench.report.answers.real_code import failover_caveats, latency_caveats
 from consensus_bench.report.answers.throughput import (
     batching_condition,
@@ -15,6 +21,7 @@ from consensus_bench.report.answers.throughput import (
     maximum_verdict,
     target_verdict,
 )
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
 from consensus_bench.report.winners.throughput import Capacity, decide_throughput
@@ -228,3 +235,54 @@ def test_real_code_is_mentioned_where_the_model_of_epaxos_wins(recorded, on_late
     assert len(latency_caveats(recorded, ["a"])) == on_latency
     assert len(failover_caveats(recorded, downtime(0, 1800))) == on_failover
     assert latency_caveats(recorded, ["b"]) == failover_caveats(recorded, downtime(1800, 0)) == ()
+
+
+def test_close_medians_of_single_trials_are_no_tie():
+    assert ["tie" in downtime_verdict(downtime(1800, 1850, trials=count)) for count in (1, 9)] == [False, True]
+
+
+def test_unranked_waits_are_not_called_downtime():
+    assert "b makes operations wait for 1.0 s" in downtime_verdict(downtime(2000, 1000, trials=1), is_wait=True)
+
+
+def test_a_winner_without_downtime_is_not_said_to_recover():
+    assert "recover" not in downtime_verdict(downtime(0, 90, 1800))
+
+
+def test_an_answer_as_data_keeps_its_finite_values_its_notes_and_what_it_cites():
+    note = Note("A fact.")
+    answer = Answer("latency", latency([60, INF]), "", {"rate": np.int64(5)}, (note,), cited=latency([100, 60]))
+    data = answer.as_data()
+    assert data["values"]["mean"] == {"a": 60, "b": "unbounded"}
+    assert (data["where"], data["causes"]) == ({"rate": 5}, ["A fact."])
+    assert (data["winners"], data["cited"]["winners"]) == (["a"], ["b"])
+
+
+def test_a_lower_tolerance_says_where_it_applies():
+    assert "with 4 replicas" in Answer("latency", latency([60, 100]), "Text.").qualified(["a"], " with 4 replicas").text
+
+
+def test_one_seed_leaves_more_open_if_chance_picks_the_leaders():
+    assert one_seed_note([Standing(reelected=["a"])]) == ONE_SEED
+    assert one_seed_note([ANY, Standing(by_chance=True)]) == ONE_DRAW
+    assert "change leaders" in one_seed_note([ANY, Standing(reelected=["a", "b"])])
+
+
+def test_only_long_gaps_that_end_explain_the_availability():
+    [cause] = longest_outage({"a": 499, "b": 500, "c": 2000, "d": INF})
+    assert cause.startswith("Under b and c,") and "0.50 to 2.0 s" in cause
+    assert longest_outage({"a": 499}) == ()
+
+
+@pytest.mark.parametrize(
+    ("means", "price"), [([100, 20], ("But b's mean is 80 % lower.",)), ([100, 97], ()), ([INF, 20], ())]
+)
+def test_the_most_available_protocol_may_be_the_slower_one(means, price):
+    assert price_of_availability(latency(means, standing=available(1, 0.5))) == price
+
+
+def test_a_verdict_on_throughput_without_a_winner_keeps_its_conditions():
+    assert "read modes" in maximum_verdict(throughput(100, 100, others=[(10, 10)]), has_reads=True)
+    assert target_verdict(throughput(100, 102), rough=["b"]).endswith("at 100/s to ~102/s.")
+    unlike = decide_throughput(maxima(200, 100), left_out={"a": "batches alone"})
+    assert maximum_verdict(unlike).startswith("Not comparable")

@@ -79,3 +79,17 @@ def test_the_setup_has_a_note_with_the_duration_the_timeout_and_the_first_leader
     [note] = notes_among(lines)
     assert all(part in note.fact for part in ("500 ms", "1.7 s", "Chance"))
     assert "client_timeout" not in " ".join(lines)
+
+
+def test_a_lost_majority_names_the_protocols_unless_all_usually_have_it():
+    always = trials([0, 0], no_quorum_ms=900, longest_wait_ms=1800)
+    at_times = always.assign(protocol="epaxos", no_quorum_ms=[900, 0])
+    both = pd.concat([always, at_times], ignore_index=True)
+    assert quorum_causes(always, "longest_wait_ms")[0].startswith("Clients wait 0.90 s")
+    assert quorum_causes(both, "longest_wait_ms")[0].startswith("Under Raft, clients")
+
+
+def test_a_tail_of_timeouts_has_only_long_trials_with_a_retry():
+    rows = trials([1700, 1700, 1700, 5000, 6000], [0, 0, 600, 3300, 4300], retried=[1, 1, 1, 0, 1])
+    [tail] = timeout_tails(rows, 3000)
+    assert "1 of 5" in tail and "Raft down for 6.0 s" in tail
