@@ -36,7 +36,7 @@ from consensus_bench.simulation.calls import CLIENT, Call, RecordedWorld, Sent
 
 _FOOTNOTE = "Most client traffic is not drawn. 6:12 is request 12 of client 6."
 _OTHER_SITES, _, _CONTENDED = RECOVERIES
-_MAX_REPORT_OPERATIONS = 10_000
+_MAX_REPORT_OPERATIONS = 30_000
 _MARGIN_NS = 2_000_000_000
 """A site's gap begins with its next request, which comes within this time of the crash."""
 

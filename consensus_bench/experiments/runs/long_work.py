@@ -25,6 +25,8 @@ _LONG_S: Final = 120
 _SLOW_OPERATION_S: Final = 0.001
 """Work that is short even at this time per operation is not worth a sample."""
 _SAMPLE_OPERATIONS: Final = 1000
+_WITH_ANALYSIS: Final = 1.2
+"""The tables and the report add about a fifth to the time of the runs."""
 
 
 def announce_runs(notify: Notify, setup: Setup, tasks: Sequence[Task], parts: Store) -> None:
@@ -38,7 +40,7 @@ def announce_runs(notify: Notify, setup: Setup, tasks: Sequence[Task], parts: St
 
     _seconds_per_operation(setup, setup.entries[0], 20)  # so that imports do not distort the timings
     each_s = fmean(_seconds_per_operation(setup, entry, _SAMPLE_OPERATIONS) for entry in setup.entries)
-    announce(notify, operations, each_s, jobs, _shorter_flags(setup.scenario))
+    announce(notify, operations, _WITH_ANALYSIS * each_s, jobs, _shorter_flags(setup.scenario))
 
 
 def announce(notify: Notify, weights: Sequence[float], each_s: float, jobs: int, flags: Sequence[str]) -> None:

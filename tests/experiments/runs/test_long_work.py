@@ -12,6 +12,8 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.runs import long_work
 
+LEADERS = ["raft", "multi-paxos"]
+
 
 class Started(Exception):
     pass
@@ -25,7 +27,7 @@ def stop(*_):
 def clock(monkeypatch):
     for module in (long_work, elections):
         monkeypatch.setattr(module, "perf_counter", itertools.count().__next__)
-    monkeypatch.setattr(long_work, "_SAMPLE_OPERATIONS", 100)  # 10 ms per operation
+    monkeypatch.setattr(long_work, "_SAMPLE_OPERATIONS", 120)  # 10 ms per operation, with its analysis
     monkeypatch.setattr(long_work, "_SLOW_OPERATION_S", 1)
 
 
@@ -56,6 +58,8 @@ def test_more_processes_do_not_shorten_the_longest_task():
         ("compare", data_with(rate=6000, duration=4, seeds=2, load_rates=[3000]), 9, ["--no-sweeps", "--runs"]),
         # 20 trials have their load for 2 s before the fault, half the client timeout, and 2 s after the recovery.
         ("failover", data_with(rate=600, duration=None, warmup=None, seeds=None), 11, ["--runs"]),
+        # Two protocols that elect a leader have 100 trials each.
+        ("failover", data_with(rate=600, duration=None, warmup=None, seeds=None, protocols=LEADERS), 110, ["--runs"]),
         # The pilots have 9,000 operations, and 2.5 probes of 6 s have 1,000 ops/s.
         ("throughput", data_with(profile={"execute_us": 1000}, duration=6), 4, []),
         ("elections", {"trials": 3000}, 5, ["--runs"]),
