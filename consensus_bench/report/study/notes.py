@@ -11,11 +11,11 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import names_of, one_seed_note
 from consensus_bench.report.answers.endings import ending_sentences, stall_sentences
 from consensus_bench.report.common.formatting import plural
-from consensus_bench.report.common.notes import Note
+from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.report.common.presets import saturated_without, searched_with
 from consensus_bench.report.common.trials import SATURATES
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, responds_early
-from consensus_bench.report.study.ranking import conditions
+from consensus_bench.report.study.ranking import Combination, conditions
 from consensus_bench.report.study.runs import StudyRuns
 from consensus_bench.report.study.values import StudyValues
 from consensus_bench.report.winners.decision import Reason
@@ -72,6 +72,18 @@ def moving_clients(study: StudyRuns) -> Iterator[Note]:
             "The clients move with the replicas, so the combinations measure different users.",
             f"To keep them fixed, add --client-sites{'' if 'topology' in varied else f' {choice}'}",
         )
+
+
+def changed_leaders(study: StudyValues) -> Iterator[Note]:
+    """Say where a latency is not that of the first leader alone. A slow leader hands over without an outage."""
+    by_points: dict[tuple[Combination, ...], list[str]] = {}
+    for name in study.protocols if study.kind == "study" else ():
+        points = tuple(point for point, standing in study.standings.items() if name in standing.reelected)
+        by_points.setdefault(points, []).append(name)
+    by_points.pop((), None)
+
+    for points, names in by_points.items():
+        yield condition(f"The latency of {names_of(names)} spans a leader change{study.grid.where(points)}.")
 
 
 def trial_notes(study: StudyValues) -> Iterator[str]:

@@ -70,6 +70,16 @@ def test_latency_is_weighted_by_the_sites_shares(tmp_path: Path) -> None:
     assert found.summary_section().headline[0].rows == [["5", "125 ms"]]
 
 
+def test_a_leader_change_is_a_condition_of_the_latency(tmp_path: Path) -> None:
+    rows = [
+        (x, name, seed, site, "execute", 100.0, int((x, name, seed) == (70, "raft", 2)))
+        for x, name, seed, site in product((20, 70), ("multi-paxos", "raft"), (1, 2), ("a", "ALL"))
+    ]
+    found = study(tmp_path, "study", "x protocol seed site metric mean_ms leader_changes", rows)
+    [note] = [note for note in found.notes if "leader change" in note]
+    assert (note.kind, re.findall(r"Raft|Paxos|\d+", note)) == ("condition", ["Raft", "70"])
+
+
 def test_downtime_is_the_median_at_the_worst_site(tmp_path: Path) -> None:
     rows = [
         (5, "raft", seed, site, factor * ms, 0, 0)
