@@ -23,6 +23,11 @@ def test_an_outlier_wins_falsely_and_hides_a_difference(difference, found):
     assert calibration.counted(winners, differ=difference > 0) == {"experiments": 6, "found": found}
 
 
+@pytest.mark.parametrize(("second_ms", "trials"), [(1000, 60), (2000, 10)])
+def test_an_experiment_stops_like_the_command(second_ms, trials):
+    assert calibration.as_failover({"first": [1000] * 200, "second": [second_ms] * 200}).samples == trials
+
+
 def test_a_longer_tail_keeps_the_median():
     times = calibration.with_longer_tail(range(1, 101), 0.2)
     assert (times[0], times[49], times[94]) == (1, 50, 114)

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.comparison.crash_trials import next_probes, with_undecided_tails
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, crash_settings
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.failover.scenario import make_failover
+from consensus_bench.experiments.failover.scenario import Failover, make_failover
 from consensus_bench.experiments.failover.stopping import is_precise, next_count, with_open_tails
 from consensus_bench.experiments.metrics.election_spread import USUAL_SPREAD_MS
 from consensus_bench.experiments.metrics.intervals import quantile
@@ -49,11 +49,11 @@ _DIFFERENCES: Final = (0.0, 0.1, 0.25)
 _MOST_FALSE: Final = 0.07
 _LEAST_FOUND: Final = 0.9
 _COPIES: Final = ("first", "second")
-_FAILOVER: Final = make_failover({})
+_FAILOVER: Final = make_failover(Failover.with_implied({}))
 _PROBES: Final[int] = (crash_settings(Scenario()) or {})["probe_trials"]
 _DRAWN_TRIALS: Final = 200
 _DIFF_THRESHOLD: Final = 0.01
-_DIFF_PARTNERS: Final = 3
+_DIFF_PARTNERS: Final = 4
 
 _Favoured: TypeAlias = Iterator[tuple[str, ...]]
 """For each experiment, the copies that its verdict puts ahead."""
@@ -110,7 +110,9 @@ def _latency_rows(folder: Path) -> Iterator[tuple[str, str, _Experiments]]:
 # Downtime
 
 
-def _as_failover(drawn: _Times) -> Decision:
+def as_failover(drawn: _Times) -> Decision:
+    """Stop and decide like the default ``failover``."""
+
     def undecided(times: _Times) -> set[str]:
         return {name for name in times if not is_precise(times[name], _FAILOVER.precision)} | with_open_tails(times)
 
@@ -174,7 +176,7 @@ def _downtime_rows(folder: Path) -> Iterator[tuple[str, str, _Experiments]]:
     probes = [trial_downtimes(load(each), RECOVERIES[0]) for each in _comparisons(folder)]
     of_compare = {name: [ms for each in probes for ms in each[name][:_PROBES]] for name in probes[0]}
     of_failover = {name: [*own.values()] for name, own in _failover_trials(folder).items()}
-    for command, pools, decide in (("compare", of_compare, _as_comparison), ("failover", of_failover, _as_failover)):
+    for command, pools, decide in (("compare", of_compare, _as_comparison), ("failover", of_failover, as_failover)):
         yield command, "Median downtime", partial(_median, pools["raft"], decide)
         yield command, "p95 downtime", partial(_tail, pools["raft"], decide)
         yield command, "p95 downtime of Multi-Paxos", partial(_tail, pools["multi-paxos"], decide)
@@ -182,9 +184,9 @@ def _downtime_rows(folder: Path) -> Iterator[tuple[str, str, _Experiments]]:
 
 def _real_differences(folder: Path) -> Iterator[tuple[str, _Favoured]]:
     trials = _failover_trials(folder)
-    decisions = map(_as_failover, _paired(trials["multi-paxos"], trials["raft"]))
+    decisions = map(as_failover, _paired(trials["multi-paxos"], trials["raft"]))
     yield "Raft has more long outages than Multi-Paxos", map(_shorter_tail, decisions)
-    decisions = map(_as_failover, _paired(trials["raft"], trials["slow"]))
+    decisions = map(as_failover, _paired(trials["raft"], trials["slow"]))
     yield "Raft recovers later with 15 % longer election timeouts", (each.winners for each in decisions)
 
 

@@ -6,9 +6,10 @@ from pathlib import Path
 from typing import Final
 
 import consensus_bench
+from consensus_bench.experiments.config.scenario import Scenario
 from tools.results.runs import checked
 
-COMPARISONS: Final = 12
+COMPARISONS: Final = 8
 SEED_STEP: Final = 1000
 """Comparison n starts at seed n * SEED_STEP + 1, so that no two share a crash trial."""
 
@@ -40,7 +41,11 @@ def _target(folder: Path) -> None:
 def _comparisons(folder: Path) -> None:
     for number in range(COMPARISONS):
         out = folder / "comparisons" / str(number)
-        checked(consensus_bench.compare(seed=number * SEED_STEP + 1, runs=2, conflict_levels="off", out=out))
+        checked(
+            consensus_bench.compare(
+                seed=number * SEED_STEP + 1, runs=len(Scenario().seeds), conflict_levels="off", out=out
+            )
+        )
 
 
 POOLS: Final = {

@@ -18,7 +18,8 @@ _CLOSE: Final = 0.1
 
 def next_count(trials_run: int) -> int:
     """Return the number of trials at which to decide again."""
-    return trials_run + max(MIN_RUNS, trials_run // 3)
+    count = trials_run + max(MIN_RUNS, trials_run // 3)
+    return min(count, TRIALS_FOR_P95) if trials_run < TRIALS_FOR_P95 else count
 
 
 def is_precise(downtimes_ms: Sequence[float], percent: float) -> bool:
