@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, due_within
@@ -20,6 +21,7 @@ _STANDARD_ERRORS: Final = 3
 _SLOPE_ERRORS: Final = 5
 """More than ``_STANDARD_ERRORS``, because a slope rests on few batches, and neighbouring ones are correlated."""
 _FEWEST_BATCHES: Final = 6
+_LEAST_UNSERVED: Final = 0.03
 _STEP_FACTOR: Final = 15
 """A change between two batches is a step if it exceeds the median change by this factor."""
 _BACKLOG_FACTOR: Final = 1.5
@@ -51,32 +53,59 @@ def end_state(
     if after.end_ns - after.start_ns < max(SHORTEST_TREND_NS, 2 * span_ns):
         return "unsettled"
 
+    ends_ns = _batch_ends(Window(middle_ns - span_ns, after.end_ns), span_ns if cycle_ns else 0)
+    has_batches = len(ends_ns) >= _FEWEST_BATCHES
+    if open_loop and has_batches and _falls_behind(table, ends_ns):
+        return "backlogged"
+
     trend = latency_trend(_latest(table, middle_ns, span_ns), last)
-    if trend and _only_fluctuates(table, Window(middle_ns - span_ns, after.end_ns), span_ns if cycle_ns else 0):
+    if trend and has_batches and _only_fluctuates(table, ends_ns):
         return "slower"
     if trend > 0 and open_loop:
         return "backlogged"
     return "unsettled" if trend < 0 or math.isinf(_mean_ms(last)) else "slower"
 
 
-def _only_fluctuates(table: Table, window: Window, cycle_ns: int) -> bool:
-    """Whether the mean latencies of consecutive batches, or of whole cycles, show neither a slope nor a step.
+def _batch_ends(window: Window, cycle_ns: int) -> range:
+    """Divide ``window`` into batches of equal length, or into whole cycles."""
+    length_ns = window.end_ns - window.start_ns
+    batch_ns = cycle_ns or min(NS_PER_S, length_ns // _FEWEST_BATCHES)
+    return range(window.start_ns + length_ns % batch_ns + batch_ns, window.end_ns + 1, batch_ns)
+
+
+def _falls_behind(table: Table, ends_ns: range) -> bool:
+    """Whether the backlog grows steadily. The latencies can hide that, because retries reorder a long queue."""
+    backlogs = [_backlog(table, end_ns) for end_ns in ends_ns]
+    offered = int(due_within(table, Window(ends_ns[0], ends_ns[-1])).sum())
+    return backlogs[-1] - backlogs[0] > _LEAST_UNSERVED * offered and _has_slope(backlogs)
+
+
+def _only_fluctuates(table: Table, ends_ns: range) -> bool:
+    """Whether the batches' mean latencies show neither a slope nor a step.
 
     Operations that share an fsync or a round are not independent, so two seconds can differ widely by chance.
     """
     import numpy as np
 
-    length_ns = window.end_ns - window.start_ns
-    batch_ns = cycle_ns or min(NS_PER_S, length_ns // _FEWEST_BATCHES)
-    ends_ns = [window.end_ns - number * batch_ns for number in range(length_ns // batch_ns)]
-    means_ms = [_mean_ms(_latest(table, end_ns, batch_ns)) for end_ns in ends_ns]
-    if len(means_ms) < _FEWEST_BATCHES or math.inf in means_ms:
+    means_ms = [_mean_ms(_latest(table, end_ns, ends_ns.step)) for end_ns in ends_ns]
+    if math.inf in means_ms:
         return False
-
     changes_ms = np.abs(np.diff(means_ms))
     has_step = changes_ms.max() > _STEP_FACTOR * np.median(changes_ms)
-    (slope, _), covariance = np.polyfit(range(len(means_ms)), means_ms, 1, cov=True)
-    return not has_step and bool(abs(slope) < _SLOPE_ERRORS * math.sqrt(covariance[0, 0]))
+    return not has_step and not _has_slope(means_ms)
+
+
+def _backlog(table: Table, at_ns: int) -> int:
+    answered_ns = column(table, "answered_ns")
+    is_open = (answered_ns == NEVER) | (answered_ns >= at_ns)
+    return int((is_open & (column(table, "due_ns") < at_ns)).sum())
+
+
+def _has_slope(values: Sequence[float]) -> bool:
+    import numpy as np
+
+    (slope, _), covariance = np.polyfit(range(len(values)), values, 1, cov=True)
+    return bool(abs(slope) >= _SLOPE_ERRORS * math.sqrt(covariance[0, 0]))
 
 
 def latency_trend(earlier: Table, later: Table) -> int:

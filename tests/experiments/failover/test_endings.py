@@ -61,6 +61,14 @@ def test_the_trend_of_a_high_latency_decides_the_state(latency_ms: Callable, ope
     assert end_state(rows, Window(0, FAULT), Window(FAULT, WINDOW.end_ns), 100, open_loop=open_loop) == expected
 
 
+def test_a_growing_backlog_is_found_although_retries_reorder_the_responses() -> None:
+    arrivals = range(4000, 20_000, 20)
+    responses = range(8000, 28_000, 25)
+    reordered = sorted(arrivals, key=lambda at: at + 2000 * (at // 1000 % 2))
+    rows = table([*steady(100, 0, 4000), *sorted(zip(reordered, responses, strict=True))])
+    assert end_state(rows, Window(0, FAULT), Window(FAULT, WINDOW.end_ns), 100, open_loop=True) == "backlogged"
+
+
 @pytest.mark.parametrize(("retried", "expected"), [((19_500,), "recovered"), ((15_000, 19_500), "slower")])
 def test_one_try_of_a_nearer_replica_does_not_decide_the_state(retried: tuple[int, ...], expected: str) -> None:
     rows = table([(at, at + (3000 if at in retried else 5)) for at in range(0, 20_000, 50)], retried)
