@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from consensus_bench.simulation.clock import ProcessGenerator
     from consensus_bench.simulation.world import World
 
-_SHORTEST_MS: Final = 200.0
+_USUAL_MS: Final = 200.0
 
 
 @collector_paused()
@@ -69,7 +69,8 @@ def _adds_nothing(trial: Trial, impact: FaultImpact) -> bool:
 def _short_timeout_ms(trial: Trial, impact: FaultImpact) -> float:
     """Return a timeout that ordinary operations do not reach, unless it would be too close to the trial's own."""
     latency_ms = max(outage.write_before_ms or outage.before_ms or 0.0 for outage in impact.outages.values())
-    return max(_SHORTEST_MS, min(2 * latency_ms, trial.settings.client_timeout_ms / 3))
+    low_ms, high_ms = sorted((2 * latency_ms, trial.settings.client_timeout_ms / 3))
+    return min(max(_USUAL_MS, low_ms), high_ms)
 
 
 def _downtime_ms(trial: Trial, impact: FaultImpact, site: str) -> float:

@@ -50,9 +50,10 @@ def test_a_request_in_flight_at_the_fault_gets_the_short_timeout_too():
     assert impact.retry_wait_ms[A] == pytest.approx(3000 - impact.elect_ms, abs=30)
 
 
-def test_a_leaderless_site_saves_the_difference_of_the_timeouts():
-    impact = repeated(planned("crash-leader", "epaxos", client_timeout_ms=1500)).cost
-    assert impact.retry_wait_ms == {A: pytest.approx(1500 - 200, abs=5)}
+@pytest.mark.parametrize(("timeout_ms", "short_ms"), [(1500, 200), (300, 100)])
+def test_a_leaderless_site_saves_the_difference_of_the_timeouts(timeout_ms, short_ms):
+    impact = repeated(planned("crash-leader", "epaxos", client_timeout_ms=timeout_ms)).cost
+    assert impact.retry_wait_ms == {A: pytest.approx(timeout_ms - short_ms, abs=5)}
 
 
 def test_no_site_recovers_before_the_same_election():
