@@ -17,9 +17,7 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWo
 from consensus_bench.report.common.formatting import Places, display_name, joined, plural
 from consensus_bench.report.common.notes import as_notes
 from consensus_bench.report.common.scenario_rows import fault_text
-from consensus_bench.report.common.site_names import (
-    Named,
-)
+from consensus_bench.report.common.site_names import Named
 from consensus_bench.simulation.faults.kinds import InstantaneousFault
 from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import parse_fault

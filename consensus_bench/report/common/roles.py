@@ -14,9 +14,7 @@ from consensus_bench.report.common.groups import has_several_groups, tolerance_l
 from consensus_bench.report.common.impact import after_fault, mean_over_sites
 from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.page import MISSING, Table
-from consensus_bench.report.common.site_names import (
-    named_choice,
-)
+from consensus_bench.report.common.site_names import named_choice
 from consensus_bench.report.frames import Frame, split_by
 
 

@@ -48,9 +48,7 @@ from consensus_bench.report.common.notes import Note, condition, notes_among
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.roles import role_lines
-from consensus_bench.report.common.site_names import (
-    named_cause,
-)
+from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.common.trials import (
     SATURATES,
     has_measured_causes,

@@ -210,3 +210,10 @@ def test_a_search_without_service_gives_the_recorded_cause():
 
 def test_a_cpu_that_executes_for_just_over_half_of_its_time_is_said_not_to_be_full():
     assert ["% busy" in full_causes({"a": cpu(us)})[0] for us in (99, 100)] == [True, False]
+
+
+@pytest.mark.parametrize(("event", "counted"), [("crash", "crashes"), ("fault", "trials")])
+def test_a_tail_is_counted_in_crashes_only_after_a_crash(event, counted):
+    parts = 8 * [crashes("a", 1200, 300), crashes("b", 1200, 300)] + [crashes("b", 3200, 300)]
+    _, tail = downtime_causes(pd.concat(parts, ignore_index=True), 1000, event)
+    assert tail == f"In 9 of 81 {counted}, b loses another 2.0 s on detecting the {event}."

@@ -85,3 +85,8 @@ def test_a_search_has_the_line_only_with_a_hot_key(tmp_path, conflict, count):
     run = known.write(tmp_path, [known.throughput], kind="throughput", options=options, workload={"conflict": conflict})
     [answer] = run.winners
     assert (answer["winners"], len(answer["caveats"])) == (["epaxos"], count)
+
+
+def test_a_win_in_any_of_the_decisions_gets_the_line():
+    win = Decision(kind="win", tiers=(("epaxos",), ("raft",)), values={"maximum": {"epaxos": 85_000}})
+    assert throughput_caveats(run_with(), win, Decision(kind="tie"))
