@@ -74,6 +74,8 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """Whether each seed draws its own faults or leader. One seed then confirms no lead, however large."""
     reelected: Collection[str] = ()
     """The protocols that elect a new leader. Chance picks its site, so the same holds between two of them."""
+    client_timeout_ms: float = math.inf
+    """If every tail reaches it, that common wait hides the difference between the means, so they do not tie."""
 
     def is_up_to_chance(self, protocol: str, other: str) -> bool:
         """Whether a seed's draws alone can put one of the two far ahead."""
@@ -116,6 +118,10 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
         kind, winners = _by_mean_and_tail(mean, tail, rivals, leaders)
         losers = [name for name in rivals if name not in winners]
         tiers = (winners, *separate_tiers(losers, partial(_is_faster, mean, standing))) if winners else (tuple(rivals),)
+
+    if kind == "tie" and tail and all(standing.client_timeout_ms <= tail.ms.get(name, 0) < math.inf for name in rivals):
+        timed_out: dict[str, Reason] = dict.fromkeys(rivals, "client timeout")
+        return Decision(kind="not ranked", values=values, left_out={**standing.left_out, **timed_out})
 
     return Decision(
         kind=kind,

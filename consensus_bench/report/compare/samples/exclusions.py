@@ -107,4 +107,5 @@ def standing_of(run: ComparisonFolder) -> Standing:
         waiting=[*left_waiting(run), *means.index[means.isna()]],
         by_chance=is_left_to_chance(run.recorded, run.protocols),
         reelected={*run.leader_changes.get("protocol", ())},
+        client_timeout_ms=run.recorded.scenario.client_timeout_ms,
     )

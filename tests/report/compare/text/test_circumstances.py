@@ -160,3 +160,15 @@ def test_the_setup_says_if_the_leaders_of_groups_are_spread(tmp_path, leaders, l
     options = {"raft+groups": {"groups": 5, "leaders": leaders}}
     run = load(run_folder.write(tmp_path, ("raft+groups",), options=options))
     assert len(spread_lines(run.recorded)) == lines
+
+
+@pytest.mark.parametrize(
+    ("epaxos_ms", "timeout_ms", "kind"), [(1470, 10_000, "not ranked"), (1470, 20_000, "tie"), (700, 10_000, "win")]
+)
+def test_a_common_wait_for_the_client_timeout_makes_no_tie(tmp_path, epaxos_ms, timeout_ms, kind):
+    run = folder(tmp_path, client_timeout_ms=timeout_ms)
+    means = run.summary["protocol"].map({"raft": 1530.0, "epaxos": epaxos_ms})
+    tails = dict.fromkeys(("p99_ms", "sites_p99_ms"), 10_300.0)
+    run.summary = run.summary.assign(count=5000, mean_ms=means, sites_mean_ms=means, **tails)
+    [(_, decision)] = decided_workloads(run)
+    assert decision.kind == kind
