@@ -13,6 +13,7 @@ from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.throughput import ANY_OPTIONS
 
 _THESE_OPTIONS: Final = "With these options"
+_UNBATCHED: Final = "Without batching"
 
 
 def maximum_verdict(
@@ -39,6 +40,7 @@ def maximum_verdict(
     if decision.kind == "uncertain":
         return f"No clear winner{options}: {_doubt(decision, rate)}."
     if decision.kind == "tie":
+        options += ", without batching" if condition == _UNBATCHED else ""
         return f"{names_of(decision.ranked)} tie, at {_span([ops[name] for name in decision.ranked], rate)}{options}."
     if ANY_OPTIONS in decision.leaders:
         return _win_among_options(decision, has_reads)
@@ -56,7 +58,7 @@ def lone_leader_verdict(decision: Decision) -> str:
 def batching_condition(batch_sizes: Iterable[int | None]) -> str:
     """Return the ``condition`` of a verdict on searches with these sizes. Earlier releases recorded none."""
     sizes = {*batch_sizes}
-    return "Without batching" if sizes == {1} else _THESE_OPTIONS
+    return _UNBATCHED if sizes == {1} else _THESE_OPTIONS
 
 
 def target_verdict(decision: Decision, rough: Collection[str] = ()) -> str:

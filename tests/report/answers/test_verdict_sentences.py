@@ -286,3 +286,9 @@ def test_a_verdict_on_throughput_without_a_winner_keeps_its_conditions():
     assert target_verdict(throughput(100, 102), rough=["b"]).endswith("at 100/s to ~102/s.")
     unlike = decide_throughput(maxima(200, 100), left_out={"a": "batches alone"})
     assert maximum_verdict(unlike).startswith("Not comparable")
+
+
+@pytest.mark.parametrize("batch_size", [1, 100])
+def test_a_tie_in_throughput_says_if_it_is_without_batching(batch_size):
+    text = maximum_verdict(throughput(100, 100), condition=batching_condition([batch_size]))
+    assert ("tie" in text, "without batching" in text) == (True, batch_size == 1)

@@ -63,7 +63,8 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
             text = f"{text.removesuffix('.')} before tuning."
     elif lacks_batched_rival(run):
         text = maximum_verdict(decision, throughput_cell, condition=_CONDITIONS["unbatched"])
-        text = text if decision.winners else f"{text.removesuffix('.')}, without batching."
+        if decision.kind not in ("win", "tie"):
+            text = f"{text.removesuffix('.')}, without batching."
     else:
         text = maximum_verdict(decision, throughput_cell, has_reads=run.recorded.workload.reads > 0)
     is_about_best = decision.leaders.get(ANY_OPTIONS) == ()
