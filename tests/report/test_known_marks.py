@@ -10,9 +10,11 @@ import pytest
 from known_runs import US
 from rich.console import Console
 
+from consensus_bench.report import load
 from consensus_bench.report.compare import write
 from consensus_bench.report.compare.plots.metrics import metrics_figure
-from consensus_bench.report.compare.terminal import print_conclusions
+from consensus_bench.report.compare.samples.recovery import crash_causes
+from consensus_bench.report.compare.terminal import bottlenecks_of, print_conclusions
 from consensus_bench.report.compare.text.rows import score_rows
 from consensus_bench.report.memo import remembering
 
@@ -28,6 +30,21 @@ def test_only_the_block_of_a_changed_row_is_printed_again(comparison):
     out = StringIO()
     print_conclusions(comparison, Console(file=out, width=80), printed)
     assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == ["THROUGHPUT"]
+
+
+@pytest.mark.parametrize(("earlier", "blocks"), [({}, []), ({"raft": "TCP window"}, ["THROUGHPUT"])])
+def test_a_bottleneck_that_the_load_sweep_changes_is_corrected(comparison, earlier, blocks):
+    out = StringIO()
+    print_conclusions(comparison, Console(file=out), score_rows(comparison), bottlenecks_of(comparison) | earlier)
+    assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == blocks
+
+
+def test_the_detection_does_not_exceed_the_stall_that_it_explains(comparison):
+    run = load(comparison.folder)
+    trial = {"protocol": "epaxos", "metric": "failover_contended_ms", "downtime_ms": 1700, "detect_ms": 1800}
+    others = run.crash_trials[run.crash_trials["metric"] != trial["metric"]]
+    run.crash_trials = pd.concat([others, pd.DataFrame([trial])], ignore_index=True)
+    assert "EPaxos 1.7 s" in crash_causes(run)[0]
 
 
 def test_a_tail_on_which_the_seeds_disagree_is_marked(tmp_path):
