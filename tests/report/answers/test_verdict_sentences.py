@@ -22,6 +22,7 @@ from consensus_bench.report.answers.throughput import (
     target_verdict,
 )
 from consensus_bench.report.common.notes import Note
+from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
 from consensus_bench.report.winners.throughput import Capacity, decide_throughput
@@ -292,3 +293,14 @@ def test_a_verdict_on_throughput_without_a_winner_keeps_its_conditions():
 def test_a_tie_in_throughput_says_if_it_is_without_batching(batch_size):
     text = maximum_verdict(throughput(100, 100), condition=batching_condition([batch_size]))
     assert ("tie" in text, "without batching" in text) == (True, batch_size == 1)
+
+
+def test_availability_has_no_price_without_a_winner():
+    assert price_of_availability(latency([90, 60], standing=available(0.6, 0.5, None))) == ()
+
+
+def test_a_leader_may_have_the_higher_tail_only_against_a_rival():
+    leaders = {"mean": ("a", "b", "c")}
+    values = {"mean": {}, "p99": {"a": 100, "b": 150, "c": 300, "d": 200}}
+    decision = Decision(kind="trade-off", tiers=((*"abcd",),), leaders=leaders, values=values)
+    assert latency_verdict(decision).endswith("but c may have the higher p99.")
