@@ -138,7 +138,7 @@ def failover_scene(stored: StoredTrials, protocol: str, seed: int | None) -> Sce
     world = stored.record(subject, window.start_ns, latest_ns)
     trial = _trial(subject, world, window, fault_ns, row["unavailable_ms"], [results.sites.index(row["site"])])
     title = fault_title(results, fault, protocol)
-    panel = _panel(trial, row["no_quorum_ms"] if lacks_quorum(worst)[row.name] else 0)
+    panel = _panel(trial, row["no_quorum_ms"] if row.name in worst.index[lacks_quorum(worst)] else 0)
     if not row["downtime_ms"]:
         panel.result = f"An ordinary gap of {row['unavailable_ms']:,.0f} ms"
     if not any(step.mark in ("crash", "partition") and step.t == 0 for step in panel.steps):
