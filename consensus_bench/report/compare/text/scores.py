@@ -79,7 +79,7 @@ def _throughput(run: ComparisonFolder) -> _Columns:
         yield name, scorecard_column(run, name)
     for choice, name in _CHOICES.items():
         ops = scorecard_column(run, name)
-        if choice in searches_by_choice(run):
+        if len(run.capacity) and choice in searches_by_choice(run):
             found = protocol_table(choice_decision(run, choice).values, run.protocols)
             ops = found["maximum"].map(two_digits, na_action="ignore")
         yield name, ops

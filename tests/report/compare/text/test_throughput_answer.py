@@ -89,7 +89,8 @@ def test_only_the_row_with_the_stated_lead_is_added(factors, kind, opening, endi
 def test_a_shared_win_shows_the_option_that_orders_the_winners(batched, factors):
     run = scaled(batched=batched)
     slow = run.capacity["protocol"] == "multi-paxos"
-    run.capacity = run.capacity[~slow | (run.capacity["variant"] == "unbatched")]
+    run.capacity.loc[slow, RATES] *= 0.4
+    run.capacity.loc[slow, COST] /= 0.4
     answer, rows = answer_and_rows(run)
     assert answer.winners == ("raft", "epaxos")
     assert re.findall(r"[\d.]+×", "".join(answer.exceptions)) == factors
