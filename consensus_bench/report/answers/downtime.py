@@ -10,7 +10,7 @@ from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.impact import downtime, outage_text
 from consensus_bench.report.common.verdicts import not_recovering_clauses
-from consensus_bench.report.winners.decision import Decision
+from consensus_bench.report.winners.decision import PLAUSIBLY_ALIKE, Decision, gap
 from consensus_bench.report.winners.downtime import are_alike
 
 ON_THE_HOT_KEY: Final = "on the hot key"
@@ -75,7 +75,18 @@ def timeout_clauses(decision: Decision, elections_ms: Mapping[str, float]) -> li
     subject = with_verb(elected, "has", "have")
     if elected == waiting:
         subject = "it has" if len(elected) == 1 else "they have"
-    return [f"{clause}, although {subject} a new leader after {span_of([elections_ms[name] for name in elected])}"]
+    clause += f", although {subject} a new leader after {span_of([elections_ms[name] for name in elected])}"
+    if later := later_elections(decision, elections_ms):
+        clause += f", and {names_of(later)} only after {span_of(later.values())}"
+    return [clause]
+
+
+def later_elections(decision: Decision, elections_ms: Mapping[str, float]) -> dict[str, float]:
+    """Return the clearly later elections of protocols that only seem ahead, as the others wait for a client timeout."""
+    waiting_ms = [ms for name, ms in elections_ms.items() if decision.left_out.get(name) == "client timeout"]
+    last_ms = max(waiting_ms, default=math.inf)
+    others = {name: ms for name, ms in elections_ms.items() if name not in decision.left_out}
+    return {name: ms for name, ms in others.items() if ms > last_ms and gap(last_ms, ms) > PLAUSIBLY_ALIKE}
 
 
 def _but(protocols: Sequence[str], exception: str) -> str:

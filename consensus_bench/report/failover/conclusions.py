@@ -12,7 +12,7 @@ from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import Answer, names_of, with_verb
-from consensus_bench.report.answers.downtime import downtime_clauses, timeout_clauses
+from consensus_bench.report.answers.downtime import downtime_clauses, later_elections, timeout_clauses
 from consensus_bench.report.answers.downtime_causes import (
     downtime_causes,
     quorum_causes,
@@ -268,10 +268,12 @@ def fault_causes(run: FailoverResults, fault: str) -> list[str]:
     if measure != "downtime_ms":
         return [*lost_quorum, *_setting_causes(run, fault)]
 
-    left_out = _decision(run, fault).left_out
-    # The verdict explains a wait for the client timeout. Its phases add something only against another election.
-    has_ranked_election = trials.loc[~trials["protocol"].isin(left_out), "elect_ms"].notna().any()
-    unexplained = [name for name in left_out if left_out[name] != "client timeout" or not has_ranked_election]
+    decision = _decision(run, fault)
+    left_out = decision.left_out
+    # The verdict explains a wait for the client timeout. Its phases add something only against as quick an election.
+    later = later_elections(decision, median_elections_ms(trials))
+    has_quick_election = trials.loc[~trials["protocol"].isin([*left_out, *later]), "elect_ms"].notna().any()
+    unexplained = [name for name in left_out if left_out[name] != "client timeout" or not has_quick_election]
     trials = trials[~trials["protocol"].isin(unexplained)]
 
     event = "crash" if run.definition(fault).kind == "crash" else "fault"

@@ -1,16 +1,19 @@
 """A cause is named only on the evidence that the trials recorded."""
 
+import re
 from math import nan
 
 import pandas as pd
 import pytest
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.answers.downtime import timeout_clauses
 from consensus_bench.report.answers.downtime_causes import downtime_causes, quorum_causes, timeout_tails
 from consensus_bench.report.common.conditions import run_lines
 from consensus_bench.report.common.downtime_phases import phases_at
 from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.trials import median_elections_ms, usually_timed_out, without_cut_off
+from consensus_bench.report.winners.downtime import decide_downtime
 
 ELECTION = {"protocol": "raft", "detect_ms": 1200, "last_leader_ms": 1500, "elect_ms": 1600, "election_rounds": 1}
 
@@ -44,6 +47,13 @@ def test_a_tail_of_timeouts_is_counted_unless_it_sets_the_median():
     assert "2 of 5" in tail and "6.0 s" in tail
     assert timeout_tails(trials([1700, 3000, 3000, 6000, 6000], [0, 1300, 1300, 4300, 4300]), 3000) == []
     assert timeout_tails(trials([1700, 1700, 3400]), 3000) == []
+
+
+@pytest.mark.parametrize(("elect_ms", "is_later"), [(2800, True), (1700, False), (900, False)])
+def test_a_rival_that_is_ahead_only_through_the_client_timeout_gets_its_election_time(elect_ms, is_later):
+    decision = decide_downtime({"a": [6200] * 9, "b": [3500] * 9}, spread_ms=1000, left_out={"a": "client timeout"})
+    [clause] = timeout_clauses(decision, {"a": 1600, "b": elect_ms})
+    assert re.findall(r"\d\.\d+", clause) == ["6.2", "1.6", *["2.8"] * is_later]
 
 
 def test_a_leader_without_requests_is_ready_when_it_is_elected():
