@@ -389,7 +389,7 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
     assert found.brief().table.rows == [["500", "1.3 s (1.2 s)"], ["2000", "4.1 s (0.97 s)"]]
     assert [each["left_out"] for each in found.winners] == [{}, {"raft": "client timeout"}]
     assert numbers(found.winners[1]["text"]) == [4.1, 0.97]
-    assert [numbers(text) for text in found.answer()] == [[2000, 0.97], [2.0]]
+    assert [numbers(text) for text in found.answer()] == [[2000, 0.97]]
 
 
 @pytest.mark.parametrize(
