@@ -55,9 +55,10 @@ class DurableVerifier(Verifier):
         return self._shows_execution(replica, command)
 
     def _shows_execution(self, replica: int, command: Command) -> bool:
+        """Search from the newest effect: a response follows its execution, and a stalled disk defers all effects."""
         return super().has_executed(replica, command) or any(
             (tag == EXECUTE and payload == command) or (tag == INSTALL and self.covers(payload, command))
-            for _, (tag, payload, _) in self._deferred[replica]
+            for _, (tag, payload, _) in reversed(self._deferred[replica])
         )
 
     def commits(self, replica: int) -> int:
