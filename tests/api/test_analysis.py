@@ -115,10 +115,10 @@ def test_an_overloaded_run_has_no_winner_and_its_latencies_warn(tmp_path):
 
 
 @pytest.mark.slow
-def test_the_scores_of_a_comparison_are_its_printed_rows():
+def test_the_scores_of_a_comparison_include_its_printed_rows():
     run = load(REFERENCE)
     rows, scores = score_rows(run), run.scores
-    assert list(scores.columns) == [row.key for row in rows] and list(scores.index) == run.protocols
+    assert {*scores.columns} > {row.key for row in rows} and list(scores.index) == run.protocols
     for row in rows:
         for protocol, cell in row.cells.items():
             assert_printed(scores.loc[protocol, row.key], cell)
@@ -138,7 +138,9 @@ def test_a_folder_of_any_release_has_scores_and_charts(release, tmp_path):
         if kind in ("throughput", "failover", "live-failover"):
             (table,) = run.summary_section().headline
             if len(scores) == len(run.protocols):  # with several faults, only their medians are printed
-                for key, row in zip(scores, table.rows, strict=True):
+                unprinted = [key for key in scores if key.endswith("_p95_ms")]  # one trial is too few
+                assert scores[unprinted].isna().all(axis=None)
+                for key, row in zip(scores.columns.drop(unprinted), table.rows, strict=True):
                     for value, cell in zip(scores[key], row[1:], strict=True):
                         assert_printed(value, cell)
         if kind in ("compare", "throughput", "failover", "elections"):
@@ -254,7 +256,7 @@ def test_a_notebook_shows_the_answer_first_and_one_figure(pair, tmp_path):
     assert html.index('<p class="result"') < html.index("<table") and html.count("<svg") == 1
     assert "&emsp;" in load(run_folder.write(tmp_path))._repr_html_()  # it has enough operations for a p99
     offered = {name for name in dir(pair[1]) if not name.startswith("_")}
-    answers = {"scores", "latencies", "throughputs", "downtimes", "winners", "plot"}
+    answers = {"scores", "latencies", "throughputs", "downtimes", "winners", "notes", "plot"}
     assert offered >= answers and len(offered - answers) < 22 and "recorded" not in offered
 
 

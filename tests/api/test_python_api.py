@@ -203,7 +203,7 @@ def test_a_class_in_a_notebook_cell_is_model_checked():
     broken, figure, repaired, after_report = (cell.outputs[-1].data for cell in notebook.cells[1:])
     diagram = ElementTree.fromstring(b64decode(re.search(r'base64,([^"]+)', broken["text/html"])[1]))
     assert "agreement" in broken["text/html"] and "Promise" in "".join(diagram.itertext())
-    assert "image/svg+xml" in figure and "image/png" in after_report
+    assert "image/svg+xml" in figure and "image/svg+xml" in after_report
     assert repaired["text/plain"] == "True"
 
 

@@ -23,3 +23,22 @@ def test_a_response_may_come_from_the_snapshot_of_an_idle_peer(decides, position
     verifier.answered(1, covered)
     with pytest.raises(PropertyViolated, match="has not executed"):
         verifier.answered(1, other)
+
+
+def test_a_response_does_not_scan_all_that_a_stalled_disk_defers():
+    compared = []
+
+    class Counted:
+        __hash__ = None
+
+        def __eq__(self, other):
+            compared.append(other)
+            return False
+
+    verifier = DurableVerifier(1, "graph", SimpleNamespace(now=0), crashes=True)
+    verifier.disks = {0: SimpleNamespace(durable_ns=10**12)}
+    latest = Command(0, 1, "put", "x", 1)
+    for command in (Counted(), Counted(), latest):
+        verifier.executed(0, command)
+    verifier.answered(0, latest)
+    assert compared == []

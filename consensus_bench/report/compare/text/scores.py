@@ -38,7 +38,7 @@ _CHOICES: Final[dict[Choice, str]] = {
 @remembering()
 def comparison_scores(run: ComparisonFolder) -> Frame:
     """Return a row per protocol. A value is NaN if the run has too few samples for it."""
-    columns = [*_availability(run), *_latency(run)] if len(run.summary) else []
+    columns = [*_latency(run), *_availability(run)] if len(run.summary) else []
     columns += [*_throughput(run), *_failover(run)]
     stored = {name: {str(protocol): value for protocol, value in values.items()} for name, values in columns}
     printed = {row.key: row.values for row in score_rows(run)}
