@@ -10,6 +10,8 @@ from consensus_bench.report.readers import kind_of
 
 FLAG = re.compile(r"--[a-z]\S*")
 SWEEPS = ("load", "conflict")
+DETAILS = (*SWEEPS, "crash trials")
+"""The scorecard does not show these."""
 CHARTS = {"distribution": "latency", "throughput": "throughput", "failover": "failover"} | {s: s for s in SWEEPS}
 """The metric that each of these charts of a comparison shows."""
 
@@ -33,7 +35,7 @@ def captions(run):
     for fault in run.faults if kind == "failover" else [""]:
         notes = [note for note in run.notes if note.fault in ("", fault)]
         plots = consensus_bench.plot(run.folder, where={"fault": fault} if fault else {})
-        yield "the table", plots.table.caption, [note for note in notes if note.metric not in SWEEPS]
+        yield "the table", plots.table.caption, [note for note in notes if note.metric not in DETAILS]
         for stem, chart in plots.charts.items():
             metrics = ("", CHARTS.get(stem.split("-")[1]))
             yield stem, chart.caption, [note for note in notes if kind != "compare" or note.metric in metrics]
@@ -44,7 +46,7 @@ def lost_notes(folder, terminal, reports):
     """Name each note that an output lacks, and each flag in a caption. ``reports`` has their text by file name."""
     result = kind_at(folder).result(folder=folder)
     notes = result.notes
-    on_summary = [note for note in notes if note.metric not in SWEEPS]
+    on_summary = [note for note in notes if note.metric not in DETAILS]
     summaries = {"the terminal": terminal, "a REPL": repr(result), "a notebook": result._repr_html_()}
     data = result.to_dict()
 

@@ -236,6 +236,8 @@ def _chart_notes(run: Folder, name: str, fault: str) -> list[str]:
     if isinstance(run, StudyReport):  # it has no main table to state the setup
         return [*run.setup_lines(), *run.notes]
     metrics = [_METRICS.get(name, "latency")] if isinstance(run, ComparisonRun) else []
+    if "failover" in metrics:
+        metrics.append("crash trials")
     notes = [note for note in run.notes if note.concerns(*metrics, fault=fault)]
     if isinstance(run, figures.RunWithFigures):  # its notes refer to the faults
         return [*fault_lines(run.recorded.settings, Places(run.recorded).city), *notes]

@@ -124,4 +124,5 @@ def test_written_files_and_columns_are_documented(command, tmp_path, monkeypatch
             assert {*read(path)} <= documented(command, path.name), path.name
     if command == "study":
         added = {"clients", "tolerated_failures", "leader_changes", "below_lower_bound"}
+        added |= {name for name in documented("compare", "costs.csv") if name.endswith("_per_commit")}
         assert {*pd.read_parquet(tmp_path / "out/results")} == documented("compare", "summary.csv") | added

@@ -23,7 +23,8 @@ class Note(str):
     advice: str
     kind: _Kind
     metric: str = ""
-    """What it concerns: "latency", "throughput", "failover", the sweep "load" or "conflict", or "" for all."""
+    """What it concerns: "latency", "throughput", "failover", or "" for all. Beyond its scorecard, a comparison also has
+    the "crash trials" and the sweeps "load" and "conflict"."""
     fault: str = ""
     """The fault of a failover run that it concerns, or "" for all."""
 
