@@ -12,12 +12,12 @@ from matplotlib.figure import Figure
 
 from consensus_bench.report.common.style import BOUND, PANEL, drawing, line, save
 from consensus_bench.report.failover.results import FailoverResults
-from tools.results.worked_commands import ZONES, run_and_store, run_changed, store
+from tools.results.worked_commands import REGIONS, ZONES, run_and_store, run_changed, store
 from tools.results.worked_figures import INCHES
 
 _SEARCHES: Final = {"large": "--size 16KB"}
 _CRASHES: Final = {
-    "zones": f"--sites {ZONES} --runs 3",
+    "zones": f"--sites {ZONES} --client-sites {REGIONS} --runs 3",
     "impatient": "--client-timeout 500 --runs 2",
     "large": "--size 16KB --runs 1",
 }

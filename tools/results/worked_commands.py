@@ -24,7 +24,7 @@ COMMANDS: Final = {
         "--users Frankfurt --candidates Frankfurt --per-region 3",
     ),
     "etcd-maximum": (
-        "study etcd.toml --kind throughput",
+        f"study etcd.toml --kind throughput --client-sites {REGIONS}",
         f'--vary "sites={ZONES};{REGIONS}" --vary "fault=none;crash-leader@0"',
     ),
     "etcd-crash": (
