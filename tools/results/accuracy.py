@@ -261,7 +261,7 @@ def brief_cell(errors: Sequence[float | None]) -> str:
         return summary_cell(errors)
     cell = f"{max(median(sizes), 1):.0f} / {max(*sizes, 1):.0f} %"
     if len(sizes) < len(errors):
-        return f"{cell} ({len(errors) - len(sizes)} without a result)"
+        return f"{cell} ({len(errors) - len(sizes)} of {len(errors)} values not predicted)"
     return f"{cell} ({len(sizes)} values)" if len(sizes) < _FEW_VALUES else cell
 
 
@@ -278,7 +278,7 @@ def brief_table() -> str:
     """Return the README's table, which pools all comparisons of a protocol."""
     worst_median = max(published_latency_medians().values())
     note = (
-        "Most latencies come from real code on a simulated network. Against published latencies alone, the median "
+        "Most of that code ran on a simulated network. Against published latencies alone, the median "
         f"errors are up to {100 * worst_median:.0f} %."
     )
     return f"{_pooled(brief_cell)}\n\n{textwrap.fill(note, 120)}"
