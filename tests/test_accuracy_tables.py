@@ -27,7 +27,7 @@ def test_a_summary_gives_the_sizes_of_the_errors(errors, cell):
     [
         ([0.02, -0.4, 0.1], "10 / 40 % (3 values)"),
         ([0.001] * 9 + [-0.3], "1 / 30 %"),
-        ([0.1, 0.3, None], "20 / 30 % (1 of 3 values not predicted)"),
+        ([0.1, 0.3, None], "20 / 30 % (excluding 1 failed prediction)"),
         ([], "not validated"),
     ],
 )

@@ -261,7 +261,7 @@ def brief_cell(errors: Sequence[float | None]) -> str:
         return summary_cell(errors)
     cell = f"{max(median(sizes), 1):.0f} / {max(*sizes, 1):.0f} %"
     if len(sizes) < len(errors):
-        return f"{cell} ({len(errors) - len(sizes)} of {len(errors)} values not predicted)"
+        return f"{cell} (excluding {plural(len(errors) - len(sizes), 'failed prediction')})"
     return f"{cell} ({len(sizes)} values)" if len(sizes) < _FEW_VALUES else cell
 
 
