@@ -144,7 +144,7 @@ def highest_passing(passes: Callable[[float], bool], failing: float) -> float:
 
 
 def targeted(probe: Probe, name: str) -> tuple[Latencies, str]:
-    """Return the latencies to which a target such as ``read_commit_p99_ms`` applies, and the name of its field."""
+    """Return the latencies to which a target such as "read_commit_p99_ms" applies, and the name of its field."""
     kind, plain = split_kind(name)
     metric = "commit" if plain.startswith("commit_") else "execute"
     numbers = probe.numbers
