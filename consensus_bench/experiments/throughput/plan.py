@@ -212,9 +212,8 @@ class Search(msgspec.Struct, frozen=True):
         rate = min(max_rate, max(SLOWED_RATE, self._operations_per_batch / BATCH_FILL_S))
         settings = self.settings(rate)
         timers = longer_timers(self.entry.all_options(len(self.setup.sites)), 10)
-        options = (
-            settings.options | timers | accepted_options(self.entry.protocol.options_type, {"batch_ms": BATCH_WAIT_MS})
-        )
+        batch_wait = accepted_options(self.entry.protocol.options_type, {"batch_ms": BATCH_WAIT_MS})
+        options = settings.options | timers | batch_wait
         if settings.faults and not self.has_lasting_fault:
             return replace(settings, options=options)
         warmup_s = settings.warmup_s + 2 * BATCH_FILL_S

@@ -41,7 +41,7 @@ VERSION: Final = 9
 nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
 of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups. Version 6 reads
 input files more strictly, and versions 7 and 8 read latency tables differently; see config/saved_inputs.py. Version 9
-shortens the default runs between nearby sites."""
+shortens the default runs within one region."""
 _LAST_WITH_FULL_LENGTHS: Final = 8
 
 _ALWAYS_SAVED: Final = {

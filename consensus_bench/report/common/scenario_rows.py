@@ -45,7 +45,7 @@ def _site_text(entry: Any, places: Places) -> str:
 
 
 def setting_text(value: Any) -> str:
-    """Format a value or a list of values. Items that contain commas are separated by semiequalss."""
+    """Format a value or a list of values. Items that contain commas are separated by semicolons."""
     if isinstance(value, Mapping):
         return ", ".join(f"{key} = {setting_text(each)}" for key, each in value.items())
     if isinstance(value, list | tuple):

@@ -7,6 +7,7 @@ import math
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
 from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.common.noisy_tails import NOISY_LEGEND
 from consensus_bench.report.common.page import MISSING, Section, Table
 from consensus_bench.report.compare.samples.noise import noisy_ranges
 from consensus_bench.report.compare.samples.stale_reads import labelled
@@ -43,7 +44,7 @@ def _response_times(run: ComparisonFolder) -> Table:
     statistics = f"mean / {usual}" if usual else "mean"
     caption = f"Response time, {by_workload(run)[0].label}: {statistics}, ms."
     columns = ["clients in", *(labelled(run, name) for name in run.protocols)]
-    return Table(caption, columns, rows, footnote="A value with ~ is uncertain." if is_noisy else "")
+    return Table(caption, columns, rows, footnote=NOISY_LEGEND if is_noisy else "")
 
 
 def _cell(row: Row, tail: str, infinite: str, *, is_noisy: bool) -> str:
