@@ -36,12 +36,12 @@ from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
 from consensus_bench.simulation.workload import PRESETS
 
-VERSION: Final = 9
+VERSION: Final = 10
 """Version 1 is the format without the key ``version``. Version 2 records the defaults. Version 3 lists the kinds of a
 nemesis, and has the ``workload`` keys that say how to read a trace. Version 4 has ``route``, ``method``, version 2
 of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, such as those of groups. Version 6 reads
 input files more strictly, and versions 7 and 8 read latency tables differently; see config/saved_inputs.py. Version 9
-shortens the default runs within one region."""
+shortens the default runs within one region. Version 10 has the defaults of release 0.11.0."""
 _LAST_WITH_FULL_LENGTHS: Final = 8
 
 _ALWAYS_SAVED: Final = {
