@@ -299,7 +299,9 @@ class Population:
             client = self._next_in_session(self._groups, client, key)
 
         command = Command(client.number, client.sequence, kind, key, value, size)
-        if size != self.world.workload.size and kind != "get":
+        if kind == "get":
+            self.world.transfers.reads[client.number].append(client.sequence)
+        elif size != self.world.workload.size:
             self.world.transfers.value_sizes[value] = size
 
         if self.reads_nearby and kind == "get":

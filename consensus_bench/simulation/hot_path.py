@@ -102,6 +102,7 @@ class SimulatorContext(Context):
         "_follows_leader",
         "_frozen_ns",
         "_handlers",
+        "_has_free_swaps",
         "_incarnation",
         "_installed_ns",
         "_is_new_leader",
@@ -181,6 +182,7 @@ class SimulatorContext(Context):
         self._noops = world.noops
         self._value_bytes = world.workload.size
         self._preloaded = world.workload.preloaded
+        self._has_free_swaps = world.workload.has_free_swaps
 
         self.take_costs()
         profile = world.profile_of(machine.me)
@@ -852,8 +854,7 @@ class SimulatorContext(Context):
             committed_ns = self._visible_ns()
             executed_ns = committed_ns
 
-        has_value = result is not None or (self._preloaded and command.kind != "put")
-        size = RESPONSE_BYTES + self._value_bytes if has_value else RESPONSE_BYTES
+        size = RESPONSE_BYTES + self._returned_bytes(command, result)
         if not self._relays or self._owes_response(command):
             self._respond(command, result, committed_ns, executed_ns, size, self._me, synced)
         else:
@@ -866,10 +867,16 @@ class SimulatorContext(Context):
         if after is not None:  # a speculative execution costs as much as the real one
             self.execution_ns += self._execute_ns
             self.cpu_free += self._execute_ns
-            if result is not None or (self._preloaded and command.kind != "put"):
-                size += self._value_bytes
+            size += self._returned_bytes(command, result)
         at_ns = self._visible_ns()
         self._respond(command, result, at_ns, at_ns, size, self._me, True, message)
+
+    def _returned_bytes(self, command: Command, result: int | None) -> int:
+        """Return the size of the value in the response to ``command``."""
+        kind = command.kind
+        if kind == "put" or (kind == "swap" and self._has_free_swaps):
+            return 0
+        return self._value_bytes if self._preloaded or result is not None else 0
 
     def _relay_result(
         self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int, synced: bool
@@ -976,7 +983,7 @@ class SimulatorContext(Context):
         check_permitted(stores is not None, self._me, command)
         assert stores is not None
         result = stores.read(self._me, command, self._env.now, at_ns)
-        size = RESPONSE_BYTES + self._value_bytes if result is not None or self._preloaded else RESPONSE_BYTES
+        size = RESPONSE_BYTES + self._returned_bytes(command, result)
         if not self._relays or self._owes_response(command):
             self._respond(command, result, at_ns, at_ns, size, self._me, False)
         else:

@@ -8,6 +8,9 @@ message that is slow, and may be overtaken or lost.
 
 from __future__ import annotations
 
+from array import array
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract import Snapshot
@@ -68,20 +71,24 @@ class Transfers:
     its last chunk do not start another. ``value_bytes`` is the usual size of a value.
     """
 
-    def __init__(self, env: Clock, retry_ns: int, value_bytes: int) -> None:
+    def __init__(self, env: Clock, retry_ns: int, value_bytes: int, has_free_swaps: bool = False) -> None:
         self._env = env
         self._retry_ns = retry_ns
         self._value_bytes = value_bytes
+        self._has_free_swaps = has_free_swaps
         self._latest: dict[int, _Transfer] = {}  # by receiver
         self.machines: dict[int, _Machine] = {}
         self.value_sizes: dict[int, int] = {}
         """The size of each written value that does not have the usual size."""
+        self.reads: defaultdict[int, array[int]] = defaultdict(lambda: array("I"))
+        """The sequence numbers of each client's reads, in ascending order."""
 
     def sibling(self) -> Transfers:
         """Return the transfers of another group on the same machines."""
-        other = Transfers(self._env, self._retry_ns, self._value_bytes)
+        other = Transfers(self._env, self._retry_ns, self._value_bytes, self._has_free_swaps)
         other.machines = self.machines
         other.value_sizes = self.value_sizes
+        other.reads = self.reads
         return other
 
     def round_trip_ns(self, me: int, to: int) -> int:
@@ -95,9 +102,15 @@ class Transfers:
         snapshots = [part for part in parts if isinstance(part, Snapshot)]
         if not snapshots:
             return None
-        values = [result for snapshot in snapshots for _, _, result in snapshot.results]
+        cached = [each for snapshot in snapshots for each in snapshot.results]
+        values = [result for client, sequence, result in cached if self._is_requested(client, sequence)]
         values += [value for snapshot in snapshots for _, value in snapshot.items]
         return sum(self.value_sizes.get(value, self._value_bytes) for value in values if value is not None)
+
+    def _is_requested(self, client: int, sequence: int) -> bool:
+        """Return whether a cached result is for the client, and not only for the checker."""
+        reads = self.reads[client]
+        return not self._has_free_swaps or bisect_left(reads, sequence) < bisect_right(reads, sequence)
 
     def in_flight(self, me: int, to: int) -> bool:
         """Return whether a transfer to replica ``to`` is open, and ``me`` may not replace it."""

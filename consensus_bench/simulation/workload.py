@@ -90,6 +90,19 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     """The percentage of a client's operations on keys whose home is its site. If absent, keys have no home."""
     private_keys: int | msgspec.UnsetType = msgspec.UNSET
     """The number of keys through which each client of the workload conflict rotates; see ``rotated_keys``."""
+    checker_swaps: bool | msgspec.UnsetType = msgspec.UNSET
+    """Unless there are ``swaps``, half of the writes show the checker the old value, at no cost in bytes. A history of
+    only puts would always be linearizable."""
+
+    @property
+    def has_free_swaps(self) -> bool:
+        """Whether the swaps exist only for the checker."""
+        return self.checker_swaps is True and not self.swaps
+
+    @property
+    def issued_swaps(self) -> float:
+        """The fraction of operations that are swaps, whether for the user or for the checker."""
+        return max(0.0, (1 - self.reads) / 2) if self.has_free_swaps else self.swaps
 
     @property
     def rotated_keys(self) -> int:
@@ -137,6 +150,9 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
             raise ConfigError("workload.locality: cannot be combined with inserts or the keys 'latest'")
 
 
+DEFAULT_WORKLOAD: Final = Workload(preloaded=True, checker_swaps=True)
+"""The workload of a scenario that names none."""
+
 _YCSB: Final = {"keys": "scrambled", "records": 1000, "size": 1000, "preloaded": True}
 PRESETS: Final[dict[str, tuple[str, dict[str, object]]]] = {
     "conflict": ("hot key with probability --conflict, else a private key (EPaxos' own benchmark)", {}),
@@ -170,7 +186,7 @@ def operations(workload: Workload, seed: int, client: int, clients: int = 1) -> 
     draw = plain_stream(seed, "operations", client).random
     keys = _KeyDraws(workload, draw, client, clients)
     reads = workload.reads
-    swaps = workload.reads + workload.swaps
+    swaps = workload.reads + workload.issued_swaps
     size = workload.size
     value = (client + 1) << 32
     while True:

@@ -133,7 +133,9 @@ class WorldState(ABC):
         counting_sites = geography.clients if counts_replies else ()
         clients = tuple(client_delays(geography.one_way_ns, geography.replicas, site) for site in counting_sites)
         self.cluster = Cluster(size, geography.replica_delays(), settings.first_leader, write_ns, clients)
-        self.transfers = Transfers(self.env, ns(self.options.retry_ms), settings.workload.size)
+        self.transfers = Transfers(
+            self.env, ns(self.options.retry_ms), settings.workload.size, settings.workload.has_free_swaps
+        )
 
         self.keeps_disks = settings.crashable or settings.has_faults
         """Whether disks store their contents, which restarts require."""
