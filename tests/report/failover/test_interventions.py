@@ -1,6 +1,14 @@
 """If the text blames a setting for a downtime, shortening that setting shortens the downtime.
 
 ``python tests/report/failover/test_interventions.py FIRST LAST`` counts the false and the missed causes in other cells.
+A setting is a true cause if shortening it lowers a median by 20 % and 0.2 s, and no cause if the fall is below 10 % or
+0.1 s. The check resembles the repeat by which a trial tests the client timeout, so the first row is partly true by
+construction. With version 0.10.0, the cells 100 to 139 give:
+
+    Setting             Rightly named   Rightly omitted   Falsely named   Missed   In between
+    Client timeout                 24                32               0        1            5
+    Election timeout               10                19               0        0            3
+    Fault's duration                9                 4               0        5            4
 """
 
 from __future__ import annotations
