@@ -22,7 +22,7 @@ _STALLING_CPU: Final = 0.75
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """What one operation costs at the bottleneck. docs/output.md describes the fields, which are columns."""
+    """The bottleneck's capacity and cost per operation. docs/output.md describes the fields, which are columns."""
 
     bottleneck_us_per_op: float | None = None
     message_us_per_op: float | None = None
@@ -31,6 +31,9 @@ class Cost(msgspec.Struct, frozen=True):
     fills_tcp_window: int | None = None
     in_flight_limit: float | None = None
     at_leader: int | None = None
+    bottleneck_mbps: float | None = None
+    bottleneck_link_mbps: float | None = None
+    bottleneck_window_kb: float | None = None
 
 
 def explained(search: Search, found: Capacity) -> Capacity:
@@ -118,10 +121,18 @@ def _cost_at(search: Search, found: Capacity, probe: Probe, replica: int) -> Cos
             message_us_per_op=round(1e6 * usage.message_cpu / probe.offered_ops, 2),
             messages_per_op=round((usage.messages_received + usage.messages_sent) / probe.numbers.commits, 2),
         )
+
+    machine = search.setup.profile.at(search.setup.sites[replica])
     if found.resource == DISK:
-        disk_mbps = search.setup.profile.at(search.setup.sites[replica]).disk_mbps
-        return Cost(bytes_per_op=round(usage.disk_bandwidth * disk_mbps * 1e6 / 8 / probe.offered_ops))
-    return Cost(
+        stored_bytes = usage.disk_bandwidth * machine.disk_mbps * 1e6 / 8 / probe.offered_ops
+        return Cost(bytes_per_op=round(stored_bytes), bottleneck_mbps=machine.disk_mbps)
+
+    sent = Cost(
         bytes_per_op=round(usage.bytes_sent / probe.numbers.commits),
         fills_tcp_window=int(found.resource == TCP_WINDOW or _fills_nic_and_tcp_window(found.ops, probe, replica)),
     )
+    if found.resource == TCP_WINDOW:
+        return replace(sent, bottleneck_window_kb=machine.tcp_window_kb)
+    if usage.link > usage.network_card:
+        return replace(sent, bottleneck_link_mbps=machine.link_mbps)
+    return replace(sent, bottleneck_mbps=machine.bandwidth_mbps)

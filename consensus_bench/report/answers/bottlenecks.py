@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final, TypeAlias
 
-from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK
+from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK, Cost
 from consensus_bench.experiments.throughput.search import BUSY, LATENCY_TARGET, NO_LOAD, NOT_SATURATED, UNEXPLAINED
 from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.formatting import joined
@@ -61,7 +61,16 @@ def cause_clauses(maxima: _Maxima, operation: str = "operation", led: Collection
 def _resource(maximum: ExplainedMaximum) -> str:
     if maximum.resource == LATENCY_TARGET and maximum.is_light_load:
         return _BARELY_MET if maximum.capacity.ops else _NEVER_MET
-    return maximum.resource
+    capacity = _capacity(maximum.cost)
+    return f"{maximum.resource} ({capacity})" if capacity else maximum.resource
+
+
+def _capacity(cost: Cost) -> str:
+    if cost.bottleneck_mbps:
+        return f"{cost.bottleneck_mbps:,g} Mbit/s"
+    if cost.bottleneck_link_mbps:
+        return f"{cost.bottleneck_link_mbps:,g} Mbit/s per link"
+    return f"{cost.bottleneck_window_kb:,g} KB" if cost.bottleneck_window_kb else ""
 
 
 def _compared_costs(maxima: _Maxima, operation: str, led: Collection[str]) -> Iterator[str]:
@@ -90,8 +99,8 @@ def full_causes(maxima: _Maxima, operation: str = "operation", named: Callable[[
 def _limit(maximum: ExplainedMaximum, operation: str, named: Callable[[str], str]) -> str:
     cost = maximum.cost
     text = _resource(maximum)
-    if text == NETWORK and cost.fills_tcp_window:
-        text += " (both NIC and TCP window)"
+    if maximum.resource == NETWORK and cost.fills_tcp_window:
+        text += " and the TCP window"
     if maximum.site:
         text += f" {'of the leader ' if cost.at_leader else ''}in {named(maximum.site)}"
     if _amount(maximum):

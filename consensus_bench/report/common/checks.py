@@ -7,6 +7,7 @@ from typing import Final
 from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.experiments.upgrades.folders import this_release
+from consensus_bench.report.common.caveats import local_reads_note, with_local_reads
 from consensus_bench.report.common.formatting import display_name, plural
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.page import MISSING, Section, Table
@@ -38,9 +39,18 @@ def safety(run: ComparisonFolder, protocol: str) -> str:
 
 def alerts(run: ComparisonFolder) -> list[str]:
     """Return warnings about violations and unfinished runs."""
-    violated = _count(run, "violated")
-    text = [f"VIOLATED: {plural(violated, 'check')} failed; the affected runs are excluded."] if violated else []
-    return text + interrupted(run.recorded)
+    return [*_violations(run.recorded), *interrupted(run.recorded)]
+
+
+def general_warnings(manifest: Manifest) -> list[str]:
+    """Return the warnings that every benchmark gives first: of violations, unfinished runs and stale reads."""
+    stale = with_local_reads(manifest, manifest.protocols)
+    return [*_violations(manifest), *interrupted(manifest), *local_reads_note(stale, manifest.protocols)]
+
+
+def _violations(manifest: Manifest) -> list[str]:
+    count = len(manifest.violations)
+    return [f"VIOLATED: {plural(count, 'check')} failed; the affected runs are excluded."] if count else []
 
 
 def interrupted(manifest: AnyManifest) -> list[str]:
@@ -64,10 +74,18 @@ def tally(run: ComparisonFolder) -> str:
     return f"{checks}, {', '.join(not_passed) or 'all passed'}" if len(run.checks) else "No run finished"
 
 
+def safety_line(manifest: Manifest) -> str:
+    """Give the safety verdict of any benchmark: that all checks passed, or how many did not."""
+    if not manifest.complete and not manifest.runs:
+        return "No run finished, so nothing was checked."
+    counts = {"VIOLATED": len(manifest.violations), "inconclusive": len(manifest.undecided)}
+    not_passed = [f"{count:,} {verdict}" for verdict, count in counts.items() if count]
+    return f"Safety checks: {', '.join(not_passed)}." if not_passed else "All safety checks passed."
+
+
 def safety_sentence(run: ComparisonFolder) -> str:
-    """Say that all checks passed, or else count them."""
-    has_passed = len(run.checks) and not _count(run, "violated") and not _count(run, "not decided")
-    return "All safety checks passed." if has_passed else f"Safety: {tally(run)}."
+    """Return the ``safety_line`` of a comparison or a throughput search."""
+    return safety_line(run.recorded)
 
 
 def verification(run: ComparisonFolder) -> Section:

@@ -1,4 +1,4 @@
-"""The lines of a setup that point out the number of voters, the read modes and a latency target."""
+"""The lines of a setup that describe the cluster, and the one that states a latency target."""
 
 from __future__ import annotations
 
@@ -6,10 +6,12 @@ from typing import Final
 
 from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.conditions import machine_lines
 from consensus_bench.report.common.formatting import under_each
-from consensus_bench.report.common.groups import has_several_groups
+from consensus_bench.report.common.groups import has_several_groups, spread_lines
 from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.notes import condition
+from consensus_bench.report.common.roles import role_lines
 
 _READ_MODES: Final = {
     "log": "through the log",
@@ -20,6 +22,12 @@ _READ_MODES: Final = {
 }
 
 
+def cluster_lines(manifest: Manifest) -> list[str]:
+    """Describe the cluster in the same words for every benchmark. These lines follow the ``run_lines``."""
+    parts = (machine_lines, role_lines, voter_lines, spread_lines, read_lines)
+    return [line for lines_of in parts for line in lines_of(manifest)]
+
+
 def voter_lines(manifest: Manifest) -> list[str]:
     """Point out an even number of voters, which is usually a list of the users' regions."""
     voters = len(manifest.sites)
@@ -27,7 +35,7 @@ def voter_lines(manifest: Manifest) -> list[str]:
     if learners and any(name not in learners.missing for name in manifest.protocols):  # the others run a voter there
         voters -= len(learners.sites)
     has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
-    if voters % 2 or has_change or has_several_groups(manifest):
+    if not manifest.sites or voters % 2 or has_change or has_several_groups(manifest):
         return []
     fact = f"{voters} voters tolerate no more failures than {voters - 1}."
     return [condition(fact, "put user regions in --client-sites.")]

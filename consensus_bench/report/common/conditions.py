@@ -58,6 +58,16 @@ def run_lines(manifest: Manifest, *, load: str = "", has_faults: bool = False) -
     ]
 
 
+def machine_lines(manifest: Manifest) -> list[str]:
+    """Name the simulated machines and the latency matrix in one line. What a study varies has no name."""
+    sentences = []
+    if manifest.profile.name and not manifest.live:
+        sentences.append(f"Machines (one core): {_hardware(manifest)}.")
+    if manifest.topology.name:
+        sentences.append(f"Latency matrix: {manifest.topology.name}.")
+    return [" ".join(sentences)] if sentences else []
+
+
 def _fault_conditions(manifest: Manifest, has_faults: bool) -> list[str]:
     """State the settings without which a downtime cannot be understood, so that every caption has them."""
     sentences = _durations(manifest)
@@ -193,6 +203,8 @@ def conditions(manifest: Manifest, *, after_basics: bool = False) -> str:
     kinds = [*dict.fromkeys(fault["kind"] for fault in faults), *(["random"] if "nemesis" in manifest.settings else [])]
     if kinds:
         parts.append(f"{'background faults' if is_failover else 'faults'}: {', '.join(kinds)}")
+    if _hardware(manifest) != _defaults(manifest).profile:
+        parts.append(f"hardware {_hardware(manifest)}")
     return "; ".join([*parts, *_overrides(manifest)])
 
 
@@ -202,9 +214,6 @@ def _defaults(manifest: Manifest) -> Scenario:
 
 def _overrides(manifest: Manifest, after_timeouts: bool = False, stated: Sequence[str] = ()) -> Iterator[str]:
     default = _defaults(manifest)
-    hardware = _hardware(manifest)
-    if hardware != default.profile:
-        yield f"hardware {hardware}"
     settings = {key: value for key, value in manifest.settings.items() if key not in stated}
     overridden = [*_options(manifest, after_timeouts), *_other_settings(settings, default)]
     if overridden:

@@ -25,6 +25,8 @@ from consensus_bench.report.answers.real_code import failover_caveats
 from consensus_bench.report.common.blocks import Block
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
+from consensus_bench.report.common.checks import general_warnings, safety_line
+from consensus_bench.report.common.cluster_lines import cluster_lines
 from consensus_bench.report.common.conditions import run_lines
 from consensus_bench.report.common.fault_names import fault_heading
 from consensus_bench.report.common.faults import outcomes, with_cities
@@ -47,7 +49,6 @@ from consensus_bench.report.common.impact import (
 from consensus_bench.report.common.notes import Note, condition, notes_among
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
-from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.common.trials import (
     SATURATES,
@@ -94,12 +95,9 @@ def block_of(run: FailoverResults) -> Block:
 def brief_of(run: FailoverResults) -> Brief:
     """Return what the terminal shows by default."""
     block = block_of(run)  # first, so that a folder without tables is reported as such
-    conclusions = [*block.verdicts, *block.explanation]
-    if not run.recorded.violations:
-        conclusions.append(safety_verdict(run))
-    violated = [safety_verdict(run)] if run.recorded.violations else []
+    conclusions = [*block.verdicts, *block.explanation, safety_verdict(run)]
     setup = "\n".join(setup_lines(run))
-    warnings = [*violated, *verdict_notes(run, concluded_faults(run)), *warnings_of(run)]
+    warnings = [*warnings_of(run), *verdict_notes(run, concluded_faults(run))]
     return Brief(setup, block.table, [*filter(None, conclusions)], warnings)
 
 
@@ -108,7 +106,7 @@ def setup_lines(run: FailoverResults) -> list[str]:
     sites, load, *disturbances = run_lines(run.recorded)
     if len(run.faults) == 1:
         disturbances.insert(0, f"{fault_title(run, run.faults[0])}.")
-    return [sites, load, *role_lines(run.recorded), *disturbances]
+    return [sites, load, *disturbances, *cluster_lines(run.recorded)]
 
 
 def _block_of_faults(run: FailoverResults, faults: list[str]) -> Block:
@@ -501,16 +499,14 @@ def _lost_requests(trials: Frame, timeout_ms: float) -> str:
 
 def safety_verdict(run: FailoverResults) -> str:
     """Say whether any check failed."""
-    if violated := len(run.recorded.violations):
-        return f"VIOLATED: {plural(violated, 'check')} failed; the affected trials are excluded."
-    return f"No safety violation found in {plural(run.recorded.runs, 'trial')}."
+    return safety_line(run.recorded)
 
 
 def warnings_of(run: FailoverResults) -> list[str]:
     """Say what went wrong in the experiment."""
     whole = run.trials[run.trials["site"] == ALL]
     recovered = whole[~whole["ongoing"].eq(True)]
-    text: list[str] = []
+    text = general_warnings(run.recorded)
     if short := int(recovered["after_ops"].isna().sum()):
         fact = f"{short} of {len(whole)} trials ended too soon to measure latency afterwards."
         text.append(Note(fact, "raise --duration."))
@@ -522,6 +518,4 @@ def warnings_of(run: FailoverResults) -> list[str]:
         refused = run.injected[~run.injected["outcome"].isin([TOOK_EFFECT, NO_EFFECT])]
         text += [f"{line}." for line in outcomes(with_cities(refused, run.places, with_codes=True))]
     text += [f"{line}." for line in run.no_effect_messages]
-    if run.recorded.runs < run.recorded.planned_runs:
-        text.append(f"Interrupted: the results cover {run.recorded.runs} of {run.recorded.planned_runs} trials.")
     return text

@@ -126,8 +126,7 @@ def _opening(run: FailoverResults) -> Section:
     brief = brief_of(run)
     section = replace(brief.opening(), result="", text=legend_for(brief.table.rows), headline=[brief.table])
     section.cards = [_card(run, fault) for fault in concluded_faults(run)]
-    if not run.recorded.violations:  # otherwise it is a warning
-        section.setup.append(safety_verdict(run))
+    section.setup.append(safety_verdict(run))
     if not any(fault_answer(run, fault).caveats for fault in concluded_faults(run)):
         section.setup += failover_best_case(run.recorded)
     return section
@@ -254,8 +253,7 @@ def _settings(run: FailoverResults) -> Section:
 def print_failover(folder: Path, console: Console) -> None:
     """Print the scorecard."""
     run = FailoverResults(folder)
-    safety = "" if run.recorded.violations else safety_verdict(run)  # a violation is among the warnings
-    print_block(block_of(run), brief_of(run), safety, console)
+    print_block(block_of(run), brief_of(run), safety_verdict(run), console)
     for section in live_sections(folder, run.recorded):
         print_section(section, console)
 

@@ -57,8 +57,8 @@ def of_cpu(all_us, message_us):
     return {"bottleneck_us_per_op": all_us, "message_us_per_op": message_us, "messages_per_op": 5}
 
 
-def of_link(fills_window):
-    return {"bytes_per_op": 300, "fills_tcp_window": fills_window}
+def of_link(fills_window, **capacity):
+    return {"bytes_per_op": 300, "fills_tcp_window": fills_window, **capacity}
 
 
 @pytest.mark.parametrize(
@@ -71,15 +71,16 @@ def of_link(fills_window):
         (999, "window", {"cpu": 0.375, "message_cpu": 0.123456}, "CPU", of_cpu(375, 123.46)),
         (999, "window", {"cpu": 0.374, "message_cpu": 0.1}, "unexplained", {}),
         (999, "window", {"cpu": 0.4, "message_cpu": 0.2}, "unexplained", {}),
-        (999, "window", {"link": 0.45, "for_quorum": {"link": 0}}, "network", of_link(0)),
+        (999, "window", {"link": 0.45, "for_quorum": {"link": 0}}, "network", of_link(0, bottleneck_link_mbps=50)),
         (999, "window", {"link": 0.449, "for_quorum": {"link": 0}}, "unexplained", {}),
-        (999, "window", {"disk_bandwidth": 0.5}, "disk", {"bytes_per_op": 5000}),  # half of 10 MB/s
-        (999, "TCP window", {"tcp_window": 0.5, "network_card": 0.45}, "network", of_link(1)),
-        (999, "TCP window", {"tcp_window": 0.5, "network_card": 0.449}, "TCP window", of_link(1)),
+        (999, "window", {"disk_bandwidth": 0.5}, "disk", {"bytes_per_op": 5000, "bottleneck_mbps": 80}),  # 5 MB/s
+        (999, "TCP window", {"tcp_window": 0.5, "network_card": 0.45}, "network", of_link(1, bottleneck_mbps=900)),
+        (999, "TCP window", {"tcp_window": 0.5, "network_card": 0.449}, "TCP window",
+         of_link(1, bottleneck_window_kb=64)),
     ],
 )  # fmt: skip
 def test_the_bottleneck_is_what_is_90_percent_full_at_twice_the_probes_load(window, resource, usage, expected, costs):
-    search = planned({"window": window}, {"disk_mbps": 80})
+    search = planned({"window": window}, {"disk_mbps": 80, "link_mbps": 50, "bandwidth_mbps": 900, "tcp_window_kb": 64})
     found = explained(search, Capacity(2000, resource, 2 if expected == "window" else 0, probe(1000, **usage)))
     assert (found.resource, found.replica) == (expected, 0 if costs else None)
     assert {name: value for name, value in asdict(cost(search, found)).items() if value is not None} == (

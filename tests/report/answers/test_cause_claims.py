@@ -41,7 +41,10 @@ def cpu(message_us, **cost):
         (cpu(None), "CPU in x, with 200 µs per write."),
         (maximum(DISK, bytes_per_op=2048 * 1024), "disk in x, with 2,048 KB stored per write."),
         (maximum(NETWORK, bytes_per_op=4096), "network in x, with 4 KB sent per write."),
-        (maximum(NETWORK, fills_tcp_window=1), "network (both NIC and TCP window) in x."),
+        (maximum(NETWORK, fills_tcp_window=1), "network and the TCP window in x."),
+        (maximum(NETWORK, bottleneck_mbps=980), "network (980 Mbit/s) in x."),
+        (maximum(NETWORK, bottleneck_link_mbps=50), "network (50 Mbit/s per link) in x."),
+        (maximum("TCP window", bottleneck_window_kb=4096), "TCP window (4,096 KB) in x."),
     ],
 )
 def test_a_bottleneck_has_its_place_and_its_cost(found, text):
