@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.report.common.style import BOUND, PALETTE, legend_above, new_figure
+from consensus_bench.report.common.wrapping import wrapped
 from consensus_bench.reproduce.values import Value
 
 if TYPE_CHECKING:
@@ -79,6 +79,6 @@ def deviation_plot(values: Sequence[Value]) -> Figure:
         if value.deviation is not None
     ]
     _scatter(axes, points)
-    axes.set_yticks(range(len(names)), [textwrap.fill(name, 24, max_lines=2) for name in names])
+    axes.set_yticks(range(len(names)), [wrapped(name, 24, max_lines=2) for name in names])
     legend_above(figure)
     return figure

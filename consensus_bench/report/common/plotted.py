@@ -16,6 +16,8 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import StepPatch
 from matplotlib.ticker import FixedLocator, FuncFormatter, PercentFormatter
 
+from consensus_bench.report.common.wrapping import one_line as one_line
+
 _MAX_CELLS: Final = 2_500
 """A larger heat map has no values: its cells are too small to point at, and would bloat the page."""
 _MANY_POINTS: Final = 100
@@ -49,11 +51,6 @@ class _Span(NamedTuple):
 
 def _number(value: float) -> str:
     return f"{value:,.0f}" if abs(value) >= 1000 else f"{value + 0:.4g}"
-
-
-def one_line(text: str) -> str:
-    """Undo the wrapping of a label."""
-    return " ".join(re.sub(r"(?<=\w-)\n", "", text).split())
 
 
 def error_bars_in(axes: Any) -> tuple[dict[Any, Any], set[Any]]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import textwrap
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple
@@ -12,6 +11,7 @@ from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.report.common.impact import TRIALS_FOR_P95, outage_text
 from consensus_bench.report.common.noisy_tails import tail_mark
 from consensus_bench.report.common.style import BOUND, PANEL, mark_omitted, small_points
+from consensus_bench.report.common.wrapping import wrapped
 
 ROW_PANEL: Final = PANEL | {"font.size": 10, "xtick.labelsize": 9, "axes.labelsize": 9, "xtick.color": BOUND}
 """Matplotlib settings for these charts in a report."""
@@ -108,7 +108,7 @@ def _lines(groups: Sequence[RowGroup]) -> list[RowGroup | ChartRow]:
 
 
 def _wrapped(name: str) -> str:
-    return textwrap.fill(name, _NAME_CHARACTERS)
+    return wrapped(name, _NAME_CHARACTERS)
 
 
 def _width_points(text: str, **font: Any) -> float:

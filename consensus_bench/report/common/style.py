@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import textwrap
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -14,6 +13,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.report.common.wrapping import wrapped
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -110,7 +110,7 @@ def legend_above(figure: Figure, handle_length: float = 1.6) -> None:
         widths = [len(label) + margin for label in entries]
         columns = len(widths) if sum(widths) <= line_chars else max(1, line_chars // max(widths))
         figure.legend(
-            entries.values(), [textwrap.fill(label, max(line_chars - margin, 10)) for label in entries], ncols=columns,
+            entries.values(), [wrapped(label, max(line_chars - margin, 10)) for label in entries], ncols=columns,
             loc="outside upper center", fontsize=small_points(), columnspacing=1, handlelength=handle_length,
             handletextpad=0.4,
         )  # fmt: skip

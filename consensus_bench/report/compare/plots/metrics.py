@@ -13,6 +13,7 @@ from consensus_bench.report.common.faults import shade
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.style import PANEL, drawing, figure_inches, legend_above, new_figure, save
 from consensus_bench.report.common.whole_figures import WholeFigure
+from consensus_bench.report.common.wrapping import wrapped
 from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
@@ -76,4 +77,4 @@ def _chart(axes: Any, run: ComparisonFolder, metric: str, site: str) -> None:
     if len(run.faults):
         shade(axes, run.faults[run.faults["seed"] == seed])
     axes.set_title(textwrap.shorten(site, 40), loc="left", fontsize="medium")
-    axes.set(xlabel="simulated time, s", ylabel=textwrap.fill(metric, 30, max_lines=3))
+    axes.set(xlabel="simulated time, s", ylabel=wrapped(metric, 30, max_lines=3))
