@@ -16,7 +16,7 @@ from typing import Any, Final, Literal, NamedTuple, ParamSpec, TypeVar, get_args
 
 import msgspec
 
-from consensus_bench.contract.errors import ConfigError, readable_error
+from consensus_bench.contract.errors import ConfigError, readable_error, refuse_data_frame
 from consensus_bench.experiments.config.fields import Config, Setting
 from consensus_bench.inputs.manual import OUTPUT_SETTINGS, with_installed_examples
 
@@ -65,7 +65,10 @@ def accepts_flag_names(function: Callable[P, R]) -> Callable[P, R]:
 def plain(value: Any) -> Any:
     """Convert paths, ranges and NumPy or pandas values to built-in types, recursively."""
     if isinstance(value, Mapping):
-        return {key: plain(item) for key, item in value.items()}
+        converted_items = {key: plain(item) for key, item in value.items()}
+        for key, item in converted_items.items():
+            refuse_data_frame(key, item)
+        return converted_items
     if isinstance(value, list | tuple | range):
         return [plain(item) for item in value]
     if isinstance(value, PathLike):

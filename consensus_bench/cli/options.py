@@ -44,6 +44,7 @@ _INSTEAD = {
     "heartbeat": ("--set heartbeat_ms=MS",),
     "read-by": ("--set reads=MODE",),
     "reads": ("--read-percent",),
+    "system": ("--protocols raft-etcd for etcd, raft-hashicorp for Consul or Vault, or raft for CockroachDB",),
 }
 """What to use for a flag that only other commands have. A hint applies if the command has the flag that starts it."""
 _COMPLETERS = {

@@ -90,3 +90,9 @@ def readable_error(error: msgspec.ValidationError) -> str:
     key = location.rstrip("`").removeprefix("$").lstrip(".")
     text = text.replace("`", "")
     return f"{key}: {text[:1].lower()}{text[1:]}" if key else text
+
+
+def refuse_data_frame(setting: str, value: object) -> None:
+    """Raise ``ConfigError`` for a pandas table. A saved scenario could not refer to it."""
+    if hasattr(value, "to_csv"):
+        raise ConfigError(f"{setting}: cannot be a data frame; save it with to_csv, and pass the file's path")

@@ -22,6 +22,7 @@ from typing import Annotated, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.errors import refuse_data_frame
 from consensus_bench.tabular import read_bytes, read_text
 from consensus_bench.topology.matrix import (
     ZONE_RTT_MS,
@@ -103,6 +104,7 @@ def load_topology(
 
     Raises ``ConfigError`` with the file and line if the input is invalid.
     """
+    refuse_data_frame("topology", name_or_path)
     if not 0 <= zone_rtt_ms < math.inf:
         raise ConfigError(f"--zone-rtt {zone_rtt_ms:g}: must be 0 or more milliseconds")
     given = TableFormat.of(table)

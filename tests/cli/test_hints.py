@@ -1,9 +1,14 @@
 """An error about a flag or site names the setting that the user needs."""
 
+import runpy
+import sys
+
 import click
+import pandas as pd
 import pytest
 from click.testing import CliRunner
 
+import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 
@@ -20,6 +25,11 @@ from consensus_bench.contract import ConfigError
         ("study --replicas 3", "--vary replicas=", "--reads"),
         ("compare --reads 50", "--read-percent 50", "workload.reads"),
         ("plan --sites Tokyo", "--candidates", "--size"),
+        ("failover --system etcd", "--protocols raft-etcd", "--sites"),
+        ("study --system vault", "raft-hashicorp", "--sites"),
+        ("failover --fault crash:leader,any2", "'leader' cannot be part of a list", "did you mean"),
+        ("failover --fault partition:Tokyo,any2", "'any2' cannot be part of a list", "did you mean"),
+        ("study --vary rtt=2,8", "zone_rtt", "--help"),
         ("compare --raeds 1", "--rate", "--reads"),
     ],
 )
@@ -29,3 +39,35 @@ def test_the_hint_leads_to_the_answer(command, hint, misleading, tmp_path, monke
         CliRunner().invoke(group, command.split(), catch_exceptions=False, standalone_mode=False)
     message = getattr(caught.value, "format_message", caught.value.__str__)()
     assert hint in message and misleading not in message
+
+
+@pytest.mark.parametrize("function", ["compare", "failover", "throughput", "elections", "plan"])
+def test_a_data_frame_is_to_be_saved_first(function):
+    frame = pd.DataFrame({"source": ["a"], "destination": ["b"], "rtt_ms": [5]})
+    users = {"users": ["a"]} if function == "plan" else {}
+    with pytest.raises(ConfigError, match=r"^topology: .*to_csv"):
+        getattr(consensus_bench, function)(topology=frame, **users)
+    with pytest.raises(ConfigError, match=r"^topology: .*to_csv"):
+        consensus_bench.load_topology(frame)
+
+
+def test_varied_shares_are_to_be_written_as_text():
+    with pytest.raises(ConfigError, match='"Virginia=20,Oregon=5"'):
+        consensus_bench.study({"client_sites": [{"Virginia": 20, "Oregon": 5}]})
+
+
+@pytest.mark.parametrize("separator", [" ↔ ", " - ", "-"])
+@pytest.mark.parametrize("position", [0, 3])
+def test_a_row_that_is_no_pair_is_named(tmp_path, separator, position):
+    rows = [f"{a}{separator}{b},30 ms" for a, b in (("elm", "fir"), ("elm", "oak"), ("fir", "oak"))]
+    rows.insert(position, "inside a site,0.3 ms")
+    file = tmp_path / "links.csv"
+    file.write_text("\n".join(["Link,Round trip", *rows]), encoding="utf-8")
+    with pytest.raises(ConfigError, match=f"links.csv:{position + 2}: 'inside a site'"):
+        consensus_bench.load_topology(str(file))
+
+
+def test_the_package_runs_as_a_module(monkeypatch):
+    monkeypatch.setattr("consensus_bench.cli.main", lambda: sys.exit(7))
+    with pytest.raises(SystemExit, match="7"):
+        runpy.run_module("consensus_bench", run_name="__main__")

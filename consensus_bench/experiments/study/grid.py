@@ -64,7 +64,7 @@ def parse_vary(given: Any) -> dict[str, tuple[Value, ...]]:
 
 def _values(key: str, given: Any) -> tuple[Value, ...]:
     if isinstance(given, list | tuple):
-        items = [_text(value) for value in given]
+        items = [_item_text(key, value) for value in given]
     else:
         text = _text(given)
         separator = ";" if ";" in text or _has_commas(key.rpartition(".")[2]) else ","
@@ -81,6 +81,16 @@ def _values(key: str, given: Any) -> tuple[Value, ...]:
         if count > 1:
             raise ConfigError(f"vary {key}: {_text(value)} is given twice")
     return tuple(values)
+
+
+def _item_text(key: str, value: Any) -> str:
+    if not isinstance(value, Mapping):
+        return _text(value)
+    hint = f'write it as text, or vary one of its keys as "{key}.KEY"'
+    if key in ("client_sites", "users"):
+        shares = ",".join(f"{site}={share}" for site, share in value.items())
+        hint = f'write "{shares}"'
+    raise ConfigError(f"vary {key}: a value cannot be a dictionary; {hint}")
 
 
 def _lists_faults(text: str) -> bool:
@@ -257,8 +267,11 @@ def _check_key(key: str, options: Mapping[str, tuple[str, ...]], kind: type[Conf
         known = dotted if "." in key else plain
         hint = did_you_mean(key, known, "; see the flags of `consensus-bench study --help` and `consensus-bench list`")
         longer = [name for name in (*plain, *dotted) if f"{name.rpartition('.')[2]}_".startswith(f"{key}_")]
+        containing = [f"'{name}'" for name in dict.fromkeys(plain) if f"_{key}_" in f"_{name}_"]
         if longer:
             hint = f"; did you mean '{longer[0]}'?"
+        elif containing:
+            hint = f"; did you mean {' or '.join(containing[:3])}?"
         raise ConfigError(f"vary {key}: no such setting{hint}")
 
 

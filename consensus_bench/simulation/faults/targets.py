@@ -93,6 +93,8 @@ def check_selector(selector: Selector, sites: Sequence[str], client_sites: Seque
     known = (*sites, *(site for site in client_sites if site not in sites))
     for position, site in enumerate(selector.sites):
         if not sites_at(site, known):
+            if site in ROLES or _ANY.fullmatch(site):
+                raise ConfigError(f"target: '{site}' cannot be part of a list; list only sites, or use it alone")
             what = "site" if client_sites else "replica site"
             raise ConfigError(f"target: there is no {what} '{site}'{did_you_mean(site, (*known, *ROLES))}")
         if site in selector.sites[:position]:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Sequence
-from itertools import chain
+from itertools import chain, dropwhile, product
 from typing import Final, NamedTuple
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.tabular import Row
 from consensus_bench.tabular.numbers import is_number
 from consensus_bench.topology.matrix import site_key
@@ -225,10 +226,30 @@ def _split_pair_column(header: Row, body: Sequence[Row], number: int) -> Endpoin
     """
     cells = _column(body, number)
     for separator in _ENDPOINT_SEPARATORS:
-        endpoints = {cell: [end.strip() for end in re.split(separator, cell)] for cell in set(cells)}
-        if endpoints and all(len(pair) == 2 and all(pair) for pair in endpoints.values()):
+        endpoints = {cell: _pair_in(cell, separator) for cell in set(cells)}
+        if endpoints and all(endpoints.values()):
             sources, destinations = ([endpoints[cell][end] for cell in cells] for end in (0, 1))
             if separator != _ENDPOINT_SEPARATORS[0] and set(sources).isdisjoint(destinations):
                 return None
             return Endpoints(sources, destinations, f"pairs in '{header.cells[number]}'")
     return None
+
+
+def _pair_in(cell: str, separator: str) -> list[str]:
+    """Return the two endpoints in ``cell``, or none if it is no pair."""
+    ends = [end.strip() for end in re.split(separator, cell)]
+    return ends if len(ends) == 2 and all(ends) else []
+
+
+def refuse_stray_row(rows: Sequence[Row]) -> None:
+    """Raise ``ConfigError`` for the first row without a pair of sites, if at least half have one in the same column."""
+    body = [*dropwhile(lambda row: not any(map(is_number, row.cells)), rows)]
+    text_columns = [number for row in body[:1] for number, cell in enumerate(row.cells) if not is_number(cell)]
+    for number, separator in product(text_columns, _ENDPOINT_SEPARATORS):
+        pairs = [row for row in body if _pair_in(row.cell(number), separator)]
+        if len(pairs) < len(body) <= 2 * len(pairs) and _split_pair_column(body[0], pairs, number):
+            stray = next(row for row in body if not _pair_in(row.cell(number), separator))
+            raise ConfigError(
+                f"{stray.where}: {stray.cell(number)!r} is not a pair of sites like {pairs[0].cell(number)!r}: "
+                "correct or remove that row"
+            )

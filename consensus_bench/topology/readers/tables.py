@@ -16,6 +16,7 @@ from consensus_bench.tabular import read_text as read_text
 from consensus_bench.tabular.numbers import is_missing, is_number
 from consensus_bench.tabular.text import MAX_TITLE_ROWS
 from consensus_bench.topology.matrix import BASE_STATISTICS, format_sites, site_key
+from consensus_bench.topology.readers.endpoints import refuse_stray_row
 from consensus_bench.topology.readers.headers import OTHER_QUANTITIES, words
 from consensus_bench.topology.readers.layouts import LATENCY, Entry, Layout, column_named, find_layout
 from consensus_bench.topology.readers.margins import without_margins
@@ -156,6 +157,8 @@ def _find_tables(sheets: Sequence[Sheet], file: str, given: TableFormat) -> _Tab
     if has_only_offices:
         main, others = _with_offices(others, given, known=set(), fewest_columns=2 if len(sheets) == 1 else 1)
     if not main:
+        for each in loaded:
+            refuse_stray_row([row for row in each.rows if not row.is_comment])
         top_rows = [row for each in loaded for row in each.rows[:MAX_TITLE_ROWS] if not row.is_comment]
         raise ConfigError(f"{file}: {_why_no_table(top_rows, given)}")
 
