@@ -1,7 +1,8 @@
-"""Collects what all combinations of a study have in common, in the form of their command's manifest."""
+"""Stores the manifest of each combination of a study, as what all have in common and what each adds to that."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
@@ -9,12 +10,13 @@ import msgspec
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.runs.manifest import manifest_settings
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 
 _KEPT: Final = (
     "protocols", "options", "leaderless", "tolerates", "counts_replies", "sites", "client_sites", "shares", "roles",
     "profile", "workload",
 )  # fmt: skip
-_TABLES: Final = ("scenario", "options", "profile", "workload", "leaders")
+_TABLES: Final = ("scenario", "options", "profile", "workload", "leaders", "topology")
 """These keep the entries that do not vary. Any other value is kept whole or not at all."""
 
 
@@ -26,32 +28,60 @@ class SharedSetup:
         self._places: dict[str, Any] = {}
         self._options: set[tuple[str, str]] = set()
         self._leader_sites: set[str] = set()
+        self._cells: list[tuple[dict[str, Any], dict[str, Any]]] = []
+        """For each ``Setup``, what was shared when it was added, and the rest. Whole copies would fill the memory."""
 
     def add(self, setup: Setup | Prepared) -> None:
-        """Forget the settings in which ``setup`` differs."""
+        """Set aside the settings in which ``setup`` differs."""
         settings: dict[str, Any] = {"scenario": setup.identity} if isinstance(setup, Prepared) else self._read(setup)
         known = self._settings or settings
-        self._settings = {
+        shared = {
             key: _common(value, settings[key]) if key in _TABLES else value
             for key, value in known.items()
             if key in _TABLES or settings.get(key) == value
         }
+        if shared != self._settings:
+            self._settings = shared
+        if isinstance(setup, Setup):
+            self._cells.append((self._settings, _without(settings, self._settings)))
 
     def _read(self, setup: Setup) -> dict[str, Any]:
         recorded = manifest_settings(setup)
         self._places |= recorded["topology"]["sites"]
         self._options |= {(label, name) for label, options in recorded["options"].items() for name in options}
         kept = {key: recorded[key] for key in _KEPT if key in recorded}
+        kept["topology"] = {"name": setup.topology.name}
         leaders = _initial_leaders(setup)
         self._leader_sites.update(filter(None, leaders.values()))
         return kept | {"scenario": setup.scenario.identity(), "leaders": leaders}
 
-    def as_data(self) -> dict[str, Any]:
-        """Return the key "setup" of a study's manifest."""
+    def as_data(self, points: Sequence[Mapping[str, Any]] = ()) -> dict[str, Any]:
+        """Return the key "setup" of a study's manifest. ``points`` has the varied values of each added ``Setup``."""
         varied = {name for label, name in self._options if name not in self._settings["options"][label]}
-        data = self._settings | {"topology": {"sites": self._places}, "varied_options": sorted(varied)}
+        data = _joined(self._settings, {"topology": {"sites": self._places}, "varied_options": sorted(varied)})
         data["leader_sites"] = sorted(self._leader_sites)
+        data["combinations"] = [
+            {"where": point, "setup": _without(_joined(*parts), self._settings)}
+            for point, parts in zip(points, self._cells, strict=False)
+        ]
         return msgspec.json.decode(msgspec.json.encode(data), type=dict[str, Any])
+
+
+def own_manifests(stored: Mapping[str, Any], command: str) -> Iterator[tuple[dict[str, Any], Manifest]]:
+    """Read ``as_data``: yield each combination with the manifest of its ``command``. Up to 0.10.0, there are none."""
+    for each in stored.get("combinations", ()):
+        yield each["where"], Manifest.of(_joined(stored, each["setup"]) | {"kind": command})
+
+
+def _without(whole: dict[str, Any], part: dict[str, Any]) -> dict[str, Any]:
+    """Return the entries that ``part`` lacks, at any depth."""
+    differing = {key: value for key, value in whole.items() if key not in part or part[key] != value}
+    return {key: _without(value, part[key]) if key in part else value for key, value in differing.items()}
+
+
+def _joined(part: Mapping[str, Any], rest: Mapping[str, Any]) -> dict[str, Any]:
+    """Undo ``_without``."""
+    return {**part, **{key: _joined(part[key], value) if key in part else value for key, value in rest.items()}}
 
 
 def _initial_leaders(setup: Setup) -> dict[str, str | None]:

@@ -103,7 +103,7 @@ class Study(msgspec.Struct, frozen=True):
     leaderless: tuple[str, ...] = ()
     counts_replies: tuple[str, ...] = ()
     setup: dict[str, Any] = {}
-    """The resolved settings that all combinations share."""
+    """The resolved settings that all combinations share, and those of each."""
 
     @property
     def name(self) -> str:
@@ -223,7 +223,7 @@ def prepare_study(given: Mapping[str, Any], where: str = "", announce: Callable[
             tuple(ignored),
             leaderless,
             counting,
-            planned.shared.as_data(),
+            planned.shared.as_data(grid),
         )
 
 
