@@ -39,6 +39,9 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
         means = sorted(decision.values["mean"][name] for name in decision.ranked)
         ends = dict.fromkeys(map(rounded, (means[0], means[-1])))
         return f"{names_of(decision.ranked)} tie{suffix}, at a mean of {' to '.join(ends)} ms."
+    if decision.contenders:
+        behind = [name for name in decision.ranked if name not in decision.contenders]
+        return f"No clear winner{suffix}, but {with_verb(behind, 'is', 'are')} slower than the rest."
     if not winners:
         return f"No protocol is clearly faster{suffix}."
 

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from itertools import combinations
 from typing import Final, Literal, TypeAlias
 
 import msgspec
 
 TIE: Final = 0.05
 """A lead must reach this share of the larger value, and exceed the uncertainty of its measurement."""
+CLOSE: Final = 0.1
+"""Protocols share a lead only if their values lie within this share of each other."""
 PLAUSIBLY_ALIKE: Final = 0.25
 """Close downtimes or throughputs tie only if the ends of their plausible ranges also lie within this share."""
 ESTIMATE_ERROR: Final = 0.15
@@ -29,7 +32,7 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
 
     kind: Kind
     tiers: Tiers = ()
-    """Groups of protocols that the samples do not separate, best first. Only a win has several."""
+    """Groups of protocols that the samples do not separate, best first. Only in a win does the first lead."""
     values: dict[str, dict[str, float]] = {}
     """By statistic and protocol, including those that are left out."""
     leaders: dict[str, tuple[str, ...]] = {}
@@ -47,7 +50,12 @@ class Decision(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def winners(self) -> tuple[str, ...]:
         """The protocols that share a win."""
-        return leaders_in(self.tiers)
+        return leaders_in(self.tiers) if self.kind == "win" else ()
+
+    @property
+    def contenders(self) -> tuple[str, ...]:
+        """The protocols that beat all others, but are too far apart to share a win."""
+        return leaders_in(self.tiers) if self.kind == "uncertain" else ()
 
     @property
     def ranked(self) -> list[str]:
@@ -92,6 +100,13 @@ def separate_tiers(protocols: Iterable[str], beats: Callable[[str, str], bool]) 
 def leaders_in(tiers: Tiers) -> tuple[str, ...]:
     """Return the first tier, unless it is the only one."""
     return tiers[0] if len(tiers) > 1 else ()
+
+
+def close_leaders(tiers: Tiers, values: Mapping[str, float], within: float = CLOSE) -> tuple[str, ...]:
+    """Return ``leaders_in(tiers)`` if their values are close. Otherwise, only noise keeps them in one tier."""
+    leaders = leaders_in(tiers)
+    are_close = all(gap(values[one], values[other]) <= within for one, other in combinations(leaders, 2))
+    return leaders if are_close else ()
 
 
 def gap(one: float, other: float) -> float:

@@ -54,7 +54,7 @@ def decide_downtime(
         return _recovers_sooner(times[one], times[other], spread_ms, _wins_most_pairs(trials[one], trials[other]))
 
     tiers = separate_tiers(rivals, beats)
-    winners = leaders_in(tiers)
+    winners = leaders_in(tiers) if are_alike([medians[name] for name in tiers[0]]) else ()
     unclear = tuple(tier for tier in tiers if not _are_known_alike([times[name] for name in tier], spread_ms))
     without_winner: Kind = "uncertain" if unclear else "tie"
     return Decision(

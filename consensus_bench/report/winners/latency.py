@@ -18,6 +18,7 @@ from consensus_bench.report.winners.decision import (
     Kind,
     Reason,
     Tiers,
+    close_leaders,
     gap,
     leaders_in,
     margin,
@@ -98,26 +99,28 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
     statistics = [mean, tail] if tail else [mean]
     values = {each.name: {**each.ms} for each in statistics}
     orders = {each.name: latency_tiers(each, standing) for each in statistics}
-    leaders = {name: leaders_in(tiers) for name, tiers in orders.items() if tiers}
+    leaders = {name: close_leaders(tiers, values[name]) for name, tiers in orders.items() if tiers}
     rivals = rivals_among(mean.ms, standing.left_out)
 
     kind: Kind = "not ranked"
     tiers: Tiers = ()
     if standing.less_available():
         tiers = availability_tiers(standing)
+        leaders["availability"] = availability_leaders(standing)
         if tiers:
-            kind = "win" if leaders_in(tiers) else "uncertain"
+            kind = "win" if leaders["availability"] else "uncertain"
         values["availability"] = {**standing.availability}
         orders["availability"] = tiers
-        leaders["availability"] = leaders_in(tiers)
-    elif orders["mean"] and not any(leaders.values()):
+    elif orders["mean"] and not any(map(leaders_in, orders.values())):
         tiers = orders["mean"]
         is_steady = all(_stay_close(mean, standing, *pair) for pair in combinations(rivals, 2))
         kind = "tie" if is_steady and all(_are_alike(each, rivals) for each in statistics) else "uncertain"
     elif orders["mean"]:
-        kind, winners = _by_mean_and_tail(mean, tail, rivals, leaders)
+        kind, winners = _by_mean_and_tail(mean, tail, rivals, orders)
         losers = [name for name in rivals if name not in winners]
         tiers = (winners, *separate_tiers(losers, partial(_is_faster, mean, standing))) if winners else (tuple(rivals),)
+        if not any(leaders.values()) or (winners and not _lead_together(tiers, mean, leaders)):
+            kind = "uncertain"
 
     if kind == "tie" and tail and all(standing.client_timeout_ms <= tail.ms.get(name, 0) < math.inf for name in rivals):
         timed_out: dict[str, Reason] = dict.fromkeys(rivals, "client timeout")
@@ -132,6 +135,12 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
         left_out={**standing.left_out},
         samples=min((len(mean.by_seed[name]) for name in rivals), default=0),
     )
+
+
+def _lead_together(tiers: Tiers, mean: Latencies, leaders: Mapping[str, tuple[str, ...]]) -> bool:
+    """Whether the first tier is close both in the statistic in which it leads and in the mean."""
+    close = {*close_leaders(tiers, mean.ms)}
+    return any(close.intersection(names) for names in leaders.values())
 
 
 def _are_alike(statistic: Latencies, rivals: list[str]) -> bool:
@@ -157,14 +166,14 @@ def _paired(statistic: Latencies, protocol: str, other: str) -> list[tuple[float
 
 
 def _by_mean_and_tail(
-    mean: Latencies, tail: Latencies | None, rivals: list[str], leaders: Mapping[str, tuple[str, ...]]
+    mean: Latencies, tail: Latencies | None, rivals: list[str], orders: Mapping[str, Tiers]
 ) -> tuple[Kind, tuple[str, ...]]:
     import pandas as pd
 
     means = pd.Series({**mean.ms}, index=rivals, dtype=float)
     tails = pd.Series({**tail.ms} if tail else {}, index=rivals, dtype=float)
-    by_tail = leaders.get(tail.name, ()) if tail else ()
-    found = outcome(means, [*leaders["mean"]], tails, [*by_tail])
+    by_tail = leaders_in(orders[tail.name]) if tail else ()
+    found = outcome(means, [*leaders_in(orders["mean"])], tails, [*by_tail])
     return found.verdict, tuple(found.winners)
 
 
@@ -174,6 +183,12 @@ def availability_tiers(standing: Standing) -> Tiers:
     tiers = separate_tiers(rivals, partial(_is_more_available, standing))
     growing = {*standing.growing}
     return tiers if growing.isdisjoint(leaders_in(tiers)) and not growing.issuperset(rivals) else ()
+
+
+def availability_leaders(standing: Standing) -> tuple[str, ...]:
+    """Return the protocols that share a confirmed lead in availability."""
+    leaders = leaders_in(availability_tiers(standing))
+    return leaders if {*leaders}.isdisjoint(standing.less_available()) else ()
 
 
 def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
@@ -249,8 +264,9 @@ def leading(values: Series, by_seed: Frame, name: str = "mean") -> list[str] | N
 
     Returns None if there is nothing to rank. ``by_seed`` has a row per seed and a column per protocol.
     """
-    tiers = latency_tiers(Latencies.of(name, values, by_seed), Standing())
-    return [*leaders_in(tiers)] if tiers else None
+    statistic = Latencies.of(name, values, by_seed)
+    tiers = latency_tiers(statistic, Standing())
+    return [*close_leaders(tiers, statistic.ms)] if tiers else None
 
 
 class Outcome(NamedTuple):

@@ -9,7 +9,16 @@ from typing import NamedTuple
 
 from consensus_bench.experiments.metrics.intervals import interval, median_interval
 from consensus_bench.report.frames import Series
-from consensus_bench.report.winners.decision import TIE, Decision, Kind, Tiers, gap, leaders_in, margin, separate_tiers
+from consensus_bench.report.winners.decision import (
+    TIE,
+    Decision,
+    Kind,
+    Tiers,
+    close_leaders,
+    gap,
+    margin,
+    separate_tiers,
+)
 from consensus_bench.report.winners.latency import SIMILAR
 
 
@@ -41,7 +50,7 @@ def rank(
 
 def decide_by(statistic: str, values: Mapping[str, float], tiers: Tiers) -> Decision:
     """Turn the ``tiers`` of ``rank`` into a decision. Values that differ much, but share a tier, are no tie."""
-    winners = leaders_in(tiers)
+    winners = close_leaders(tiers, values)
     if not tiers:
         return Decision(kind="not ranked", values={statistic: {**values}})
     without_winner: Kind = "tie" if gap(min(values.values()), max(values.values())) <= SIMILAR else "uncertain"

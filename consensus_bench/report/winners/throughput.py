@@ -9,14 +9,15 @@ from typing import Final
 import msgspec
 
 from consensus_bench.report.winners.decision import (
+    CLOSE,
     PLAUSIBLY_ALIKE,
     TIE,
     Decision,
     Kind,
     Reason,
     Tiers,
+    close_leaders,
     gap,
-    leaders_in,
     margin,
     rivals_among,
     separate_tiers,
@@ -65,10 +66,10 @@ def decide_throughput(
     choices = [{name: choice[name] for name in rivals if name in choice} for choice in (maxima, *other_options)]
     choices = [choice for choice in choices if len(choice) > 1]
     tiers = _tiers(choices[0], error)
-    winners = leaders_in(tiers)
+    winners = _winners(choices[0], error)
     leaders = {"maximum": winners}
     if other_options:
-        always_lead = all(leaders_in(_tiers(choice, error)) == winners for choice in choices)
+        always_lead = all(_winners(choice, error) == winners for choice in choices)
         leaders[ANY_OPTIONS] = winners if always_lead else ()
 
     return Decision(
@@ -79,8 +80,13 @@ def decide_throughput(
         margins={"maximum": margin(values["maximum"], tiers)} if winners else {},
         left_out={**left_out},
         samples=min(maxima[name].seeds for name in rivals),
-        follows_successor=not winners and bool(leaders_in(_tiers(choices[0], error, at_any_site=True))),
+        follows_successor=not winners and bool(_winners(choices[0], error, at_any_site=True)),
     )
+
+
+def _winners(maxima: Mapping[str, Capacity], error: float, *, at_any_site: bool = False) -> tuple[str, ...]:
+    ops = {name: each.ops for name, each in maxima.items()}
+    return close_leaders(_tiers(maxima, error, at_any_site=at_any_site), ops, max(CLOSE, error))
 
 
 def _tiers(maxima: Mapping[str, Capacity], error: float, *, at_any_site: bool = False) -> Tiers:
@@ -98,7 +104,7 @@ def _tiers(maxima: Mapping[str, Capacity], error: float, *, at_any_site: bool = 
 def _why_no_winner(choices: Sequence[Mapping[str, Capacity]], error: float) -> Kind:
     """The order depends on the options only if some choice of them has a winner. Otherwise the best choice counts."""
     best, *others = choices
-    if any(leaders_in(_tiers(choice, error)) for choice in others):
+    if any(_winners(choice, error) for choice in others):
         return "depends on options"
 
     top = max(each.ops for each in best.values())

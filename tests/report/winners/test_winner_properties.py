@@ -142,6 +142,25 @@ def test_a_noisy_protocol_does_not_share_a_win(rule):
     assert RULES[rule](steady | experiment(c=[1100, 8000])).kind == "uncertain"
 
 
+@pytest.mark.parametrize("name", RULES)
+def test_protocols_share_a_win_only_if_their_values_are_close(name):
+    rule = RULES[name]
+    loser = [100] * 3 if name in ("throughput", "other means") else [8900] * 3
+    assert rule(experiment(a=[1500] * 3, b=[1490, 1500, 1520], c=loser)).winners == ("a", "b")
+
+    apart = rule(experiment(a=[1500] * 3, b=[1450, 2000, 2100], c=loser))
+    assert (apart.kind, apart.winners, apart.contenders) == ("uncertain", (), ("a", "b"))
+    assert not any(apart.leaders.values())
+
+
+def test_a_tail_far_behind_does_not_share_the_lead_in_it():
+    protocols = experiment(a=[120] * 3, b=[180] * 3, c=[200] * 3)
+    for name, tails in {"a": [170, 180, 300], "b": [316] * 3, "c": [500] * 3}.items():
+        protocols[name]["others"] = tails
+    decision = latency(protocols)
+    assert (decision.winners, decision.leaders) == (("a",), {"mean": ("a",), "p99": ()})
+
+
 @pytest.mark.parametrize("rule", [latency, availability])
 def test_one_seed_does_not_rank_two_new_leaders(rule):
     assert rule(experiment("elects", a=[1000], b=[2000])).kind == "uncertain"
