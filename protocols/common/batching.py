@@ -1,4 +1,4 @@
-"""The batch size limit, and the batching of requests that Raft and Multi-Paxos followers forward to the leader.
+"""The batch size limit, and the batching of reads and of the requests that Raft and Multi-Paxos followers forward.
 
 A follower's CPU is rarely busy, so requests do not queue there, and the leader would receive one message per request
 however large its own batches are. Followers therefore watch the leader's batches. Several large ones in a row show that
@@ -27,6 +27,44 @@ leader's batches only after a WAN round trip, so a faster decay would oscillate.
 def full_batch(batch_size: int, command: Command) -> int:
     """Return how many commands as large as ``command`` fill a batch."""
     return max(1, min(batch_size, BATCH_BYTES // command_bytes(command)))
+
+
+class ReadBatch(State):
+    """Decides when the reads that bypass the log start a round, which they share (Raft thesis, section 6.4).
+
+    Like commands, they wait until ``size`` have arrived, or for ``wait_ns``; with 0, only while the CPU is busy.
+
+    *Safety.* Each read path needs a round that began after the read arrived. A batch only postpones that beginning, and
+    a read never joins a round in flight. A shared round is therefore equivalent to one round per read, in an execution
+    where the network delivers these reads at the same moment. The timer may fire at any time and in any role, so
+    neither clocks nor leader changes matter.
+    """
+
+    __slots__ = ("count", "size", "timer", "wait_ns")
+    constants: ClassVar[tuple[str, ...]] = ("size", "timer", "wait_ns")
+
+    def __init__(self, timer: str, size: int = 1, wait_ns: int = 0) -> None:
+        self.timer = timer
+        self.size = size
+        self.wait_ns = wait_ns
+        self.count = 0
+        """The reads in the batch. The timer is set exactly while there are any."""
+
+    def add(self, ctx: Context) -> bool:
+        """Count a read, and return whether it fills the batch. If so, the caller starts the round."""
+        if self.count + 1 >= self.size:
+            self.close(ctx)
+            return True
+        if not self.count:
+            ctx.set_timer(self.timer, self.wait_ns)
+        self.count += 1
+        return False
+
+    def close(self, ctx: Context) -> None:
+        """End the batch, because it is full or its timer has fired."""
+        if self.count:
+            ctx.cancel_timer(self.timer)
+            self.count = 0
 
 
 class ForwardBatch(Message, frozen=True, gc=False):

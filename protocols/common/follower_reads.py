@@ -2,7 +2,8 @@
 
 The replica asks the leader for a *read index*, waits until it has executed the log that far, and reads its own state
 machine (Raft thesis, section 6.4). It need not be a voter, and its disk need not be intact. With ``one_read_batch``, it
-sends the next request only after it has served the reads of the previous one, as an etcd member does.
+sends the next request only after it has served the reads of the previous one, as an etcd member does. Otherwise,
+with ``batch_size``, the reads of a batch share a request, and the requests that reach a busy leader share a round.
 
 *Safety.* A read must observe every command that any replica executed before the read arrived. The leader's commit index
 covers those commands if the leader has committed everything from earlier leaders, and no later leader had been elected
@@ -24,6 +25,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State
+from consensus_bench.protocols.common.batching import ReadBatch
 from consensus_bench.protocols.common.leadership import NEVER
 
 
@@ -52,10 +54,13 @@ class ReadIndexReply(Message, frozen=True, gc=False):
 class FollowerReads(State):
     """The reads that a replica will serve itself and, on the leader, the requests that wait for a confirmation."""
 
-    __slots__ = ("indexed", "number", "one_batch", "process", "queued", "requested", "retry_ns", "unconfirmed")
+    __slots__ = (
+        "batch", "indexed", "number", "one_batch", "process", "queued", "requested", "retry_ns", "unconfirmed",
+    )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("one_batch", "retry_ns")
 
-    def __init__(self, one_batch: bool, retry_ns: int) -> None:
+    def __init__(self, one_batch: bool, retry_ns: int, batch_size: int = 1, batch_ns: int = 0) -> None:
+        self.batch = ReadBatch("index", batch_size, batch_ns)
         self.one_batch = one_batch
         self.retry_ns = retry_ns
         self.process = 0
@@ -81,11 +86,18 @@ class FollowerReads(State):
         """Add a read to the next request. Without a leader, at most ``limit`` reads are queued."""
         if leader is not None or len(self.queued) < limit:
             self.queued.append(command)
-            self.request(ctx, leader)
+            if self.batch.add(ctx):
+                self.request(ctx, leader)
+
+    def on_batch_timeout(self, ctx: Context, leader: int | None) -> None:
+        """Request a read index for a partial batch."""
+        self.batch.close(ctx)
+        self.request(ctx, leader)
 
     def request(self, ctx: Context, leader: int | None) -> None:
-        """Request a read index for the queued reads, unless they must wait for a leader or for the previous batch."""
-        if self.queued and leader is not None and not (self.one_batch and (self.requested or self.indexed)):
+        """Request a read index for the queued reads, unless they must wait for a leader or for a batch."""
+        awaits_previous = self.one_batch and bool(self.requested or self.indexed)
+        if self.queued and leader is not None and not self.batch.count and not awaits_previous:
             self.number += 1
             self.requested += [(self.number, command) for command in self.queued]
             self.queued = []
@@ -137,6 +149,10 @@ class FollowerReads(State):
             self.request(ctx, leader)
 
     # --- the leader ---------------------------------------------------------------------------------------------------
+
+    def requests_have_waited(self) -> bool:
+        """Whether requests have waited for a batch at their sender, so that the leader starts their round at once."""
+        return self.one_batch or self.batch.wait_ns > 0
 
     def hold(self, source: int, request: ReadIndexRequest, next_round: int) -> None:
         """Hold a request until ``next_round``, which has not started yet, is confirmed. A repeated request keeps its

@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
 
-from consensus_bench.contract import Ballot, Cluster, Command, Context, Message, QuorumSizes, Snapshot, TimerName
+from consensus_bench.contract import Ballot, Cluster, Command, Context, Message, QuorumSizes, Snapshot, TimerName, ns
 from consensus_bench.contract.state import slots
+from consensus_bench.protocols.common.batching import ReadBatch
 from consensus_bench.protocols.common.health import Measure, Report
 from consensus_bench.protocols.common.peers import MAX_PENALTY_NS, PeerRanking, Probe, ProbeReply
 from consensus_bench.protocols.common.quorums import fast_quorum, majority
@@ -41,7 +42,13 @@ from consensus_bench.protocols.epaxos.payloads import (
 )
 from consensus_bench.protocols.epaxos.published import PublishedRules, TryPreAccept, TryPreAcceptReply
 from consensus_bench.protocols.epaxos.queueing import QueuedRules, Queueing
-from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads, ReadQuery, ReadReply
+from consensus_bench.protocols.epaxos.quorum_reads import (
+    QuorumReads,
+    ReadQuery,
+    ReadQueryBatch,
+    ReadReply,
+    ReadReplyBatch,
+)
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, ValidateOk
 from consensus_bench.protocols.epaxos.repair.abstention import KnownCommand, LostInstances, Restored
 from consensus_bench.protocols.epaxos.repair.fences import RepairQuery, RepairReply
@@ -62,6 +69,7 @@ class EPaxos(EPaxosCore):
         "peers",
         "queueing",
         "quorum_reads",
+        "read_batch",
         "repair",
         "snapshots",
         "uses_quorum_reads",
@@ -73,7 +81,7 @@ class EPaxos(EPaxosCore):
         *EPaxosCore.messages[:12], TryPreAccept, TryPreAcceptReply, *EPaxosCore.messages[12:], LostInstances,
         RepairQuery, RepairReply, RepairFetch, Snapshot, Install, ReadQuery, ReadReply, AcceptShort, CommitShort,
         PayloadMissing, Undecided, PreAcceptBatch, PreAcceptBatchReply, AcceptBatch, AcceptBatchOk, CommitBatch, Probe,
-        ProbeReply, KnownCommand, Restored, Measure, Report, Ping, Pong, Delegate,
+        ProbeReply, KnownCommand, Restored, Measure, Report, Ping, Pong, Delegate, ReadQueryBatch, ReadReplyBatch,
     )  # fmt: skip
     """Keep this order: seeded random runs depend on it."""
     repairs_disks = True
@@ -105,6 +113,7 @@ class EPaxos(EPaxosCore):
         self.late_votes = self.late_votes_type(me, cluster, options)
         self.queueing = self.queueing_type()
         self.quorum_reads = self.quorum_reads_type()
+        self.read_batch = ReadBatch("round", options.batch_size, ns(options.batch_ms))
         self.uses_quorum_reads = options.reads == "quorum"
         self.repair = self.repair_type(me, cluster.size)
         self.snapshots = self.snapshots_type(self.no_deps)
@@ -178,6 +187,9 @@ class EPaxos(EPaxosCore):
             self.batching.send_merged(self, ctx)
         elif name == "batch":
             self.batching.on_timer(self, ctx)
+        elif name == "round":
+            self.read_batch.close(ctx)
+            self.quorum_reads.query_queued(self, ctx)
         elif name == "open":
             self.queueing.process_due(self, ctx, at_least_one=True)
         else:
@@ -434,6 +446,12 @@ class EPaxos(EPaxosCore):
 
     def on_read_reply(self, ctx: Context, source: int, message: ReadReply) -> None:
         self.quorum_reads.on_read_reply(self, ctx, source, message)
+
+    def on_read_query_batch(self, ctx: Context, source: int, message: ReadQueryBatch) -> None:
+        self.quorum_reads.on_query_batch(self, ctx, source, message)
+
+    def on_read_reply_batch(self, ctx: Context, source: int, message: ReadReplyBatch) -> None:
+        self.quorum_reads.on_reply_batch(self, ctx, source, message)
 
     def on_lost_instances(self, ctx: Context, source: int, message: LostInstances) -> None:
         self.repair.on_lost_instances(self, ctx, source, message)

@@ -10,6 +10,10 @@ order. A write that completed, or that another read observed, before this read b
 had durably voted for it in phase 1 or 2. That majority intersects the read quorum, so the read sees this write or a
 later one. No clock is needed. A delayed reply to a query sent before the reader restarted could miss newer writes, so
 messages carry the reader's incarnation number in the field ``process``.
+
+With ``batch_size``, waiting reads share a round (``ReadBatch`` in common/batching.py). Each key keeps its own query,
+and a batch message is equivalent to one ordinary message per key. A read therefore waits for the execution of no other
+key's writes, and retransmission is independent of batching.
 """
 
 from __future__ import annotations
@@ -40,14 +44,32 @@ class ReadReply(Message, frozen=True):
     writes: Dependencies
 
 
+class ReadQueryBatch(Message, frozen=True):
+    """``ReadQuery`` for each of ``keys``, in consecutive rounds that start at ``round``."""
+
+    process: int
+    round: int
+    keys: tuple[Key, ...]
+
+
+class ReadReplyBatch(Message, frozen=True):
+    """``ReadReply`` for each key of a ``ReadQueryBatch``."""
+
+    process: int
+    round: int
+    writes_by_key: tuple[Dependencies, ...]
+
+
 class QuorumReads(State):
     """Tracks a replica's pending quorum reads."""
 
-    __slots__ = ("in_flight", "queries", "query_ticks", "round", "swept_round", "waiting")
+    __slots__ = ("in_flight", "queries", "query_ticks", "queued", "round", "swept_round", "waiting")
 
     def __init__(self) -> None:
         self.in_flight: set[tuple[int, int]] = set()
         """The (client, sequence) of every pending read."""
+        self.queued: list[Command] = []
+        """Reads that wait for their batch to fill."""
         self.round = 0
         """The round number of the latest query."""
         self.swept_round = 0
@@ -65,15 +87,34 @@ class QuorumReads(State):
         if request in self.in_flight:
             return
         self.in_flight.add(request)
-        self.query(epaxos, ctx, (command,))
+        self.queued.append(command)
+        if epaxos.read_batch.add(ctx):
+            self.query_queued(epaxos, ctx)
+
+    def query_queued(self, epaxos: EPaxos, ctx: Context) -> None:
+        """Start a query for each key of the queued reads, and send them in one message."""
+        by_key: dict[Key, list[Command]] = {}
+        for read in self.queued:
+            by_key.setdefault(read.key, []).append(read)
+
+        if len(by_key) == 1:
+            self.query(epaxos, ctx, tuple(self.queued))
+        elif by_key:
+            batch = ReadQueryBatch(epaxos.repair.process, self.round + 1, tuple(by_key))
+            for reads in by_key.values():
+                self._open_query(epaxos, ctx, tuple(reads))
+            ctx.broadcast_unsynced(epaxos.others, batch)
+        self.queued = []
 
     def query(self, epaxos: EPaxos, ctx: Context, reads: tuple[Command, ...]) -> None:
         """Query the replicas for the writes that ``reads`` must observe. All reads must have the same key."""
-        key = reads[0].key
+        self._open_query(epaxos, ctx, reads)
+        ctx.broadcast_unsynced(epaxos.others, ReadQuery(epaxos.repair.process, self.round, reads[0].key))
+
+    def _open_query(self, epaxos: EPaxos, ctx: Context, reads: tuple[Command, ...]) -> None:
         self.round += 1
         self.queries[self.round] = (reads, 0, epaxos.no_deps)
-        self.count_reply(epaxos, ctx, self.round, epaxos.me, self.latest_writes(epaxos, key))
-        ctx.broadcast_unsynced(epaxos.others, ReadQuery(epaxos.repair.process, self.round, key))
+        self.count_reply(epaxos, ctx, self.round, epaxos.me, self.latest_writes(epaxos, reads[0].key))
 
     def latest_writes(self, epaxos: EPaxos, key: Key) -> Dependencies:
         """Return, for each command leader, the latest known instance that writes ``key`` or has a corrupt record."""
@@ -95,6 +136,18 @@ class QuorumReads(State):
         """Count a reply to an open query of this incarnation."""
         if message.process == epaxos.repair.process and message.round in self.queries:
             self.count_reply(epaxos, ctx, message.round, source, message.writes)
+
+    def on_query_batch(self, epaxos: EPaxos, ctx: Context, source: int, message: ReadQueryBatch) -> None:
+        """Reply for all keys at once. The reply waits for the disk if that for any of its keys would."""
+        by_key = tuple([self.latest_writes(epaxos, key) for key in message.keys])
+        names_own_proposal = any((epaxos.me, writes[epaxos.me]) in epaxos.live for writes in by_key)
+        send = ctx.send if names_own_proposal else ctx.send_unsynced
+        send(source, ReadReplyBatch(message.process, message.round, by_key))
+
+    def on_reply_batch(self, epaxos: EPaxos, ctx: Context, source: int, message: ReadReplyBatch) -> None:
+        """Count the reply for each key."""
+        for offset, writes in enumerate(message.writes_by_key):
+            self.on_read_reply(epaxos, ctx, source, ReadReply(message.process, message.round + offset, writes))
 
     def count_reply(self, epaxos: EPaxos, ctx: Context, number: int, source: int, writes: Dependencies) -> None:
         """Merge a reply into query ``number``, and advance its reads once a quorum has replied."""

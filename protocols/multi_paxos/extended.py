@@ -24,7 +24,7 @@ from consensus_bench.contract import (
     TimerName,
     ns,
 )
-from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
+from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, ReadBatch, full_batch
 from consensus_bench.protocols.common.flow_control import count_fitting
 from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.common.forwarded_reads import ReadsAnswered
@@ -67,8 +67,8 @@ class ExtendedMultiPaxos(MultiPaxosCore):
 
     __slots__ = (
         "abstention", "acceptors", "batch_is_open", "batch_ns", "batches", "elections", "epochs", "follower_reads",
-        "forwarder", "health", "learners", "leases", "quorum_reads", "read_index", "reads_bypass_log", "repair",
-        "roles", "snapshots", "succession", "thrifty", "transfer", "wake_at",
+        "forwarder", "health", "learners", "leases", "quorum_reads", "read_batch", "read_index", "reads_bypass_log",
+        "repair", "roles", "snapshots", "succession", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("acceptors", "batch_ns", "batches", "learners", "reads_bypass_log", "roles")
     name = "multi-paxos-extended"
@@ -109,6 +109,7 @@ class ExtendedMultiPaxos(MultiPaxosCore):
 
         self.batches = options.batch_size > 1
         self.batch_ns = ns(options.batch_ms) if self.batches else 0
+        self.read_batch = ReadBatch("round", options.batch_size, self.batch_ns)
         self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
         self.batch_is_open = False
         """Whether a partial batch waits for the timer "batch"."""
@@ -122,7 +123,7 @@ class ExtendedMultiPaxos(MultiPaxosCore):
         self.leases = self.leases_type(cluster.size, self.phase1_quorum, options)
         self.quorum_reads = self.quorum_reads_type()
         self.read_index = self.read_index_type(cluster.size)
-        self.follower_reads = self.follower_reads_type(False, self.retry_ns)
+        self.follower_reads = self.follower_reads_type(False, self.retry_ns, options.batch_size, self.batch_ns)
         self.repair = self.repair_type()
         self.abstention = self.abstention_type()
         self.snapshots = self.snapshots_type(options.snapshot_every)
@@ -455,12 +456,23 @@ class ExtendedMultiPaxos(MultiPaxosCore):
                 ctx.set_timer("batch", self.batch_ns)
         elif name == "read":
             self.follower_reads.retry(ctx, self.leader)
+        elif name == "round":
+            self._on_read_batch_timeout(ctx)
+        elif name == "index":
+            self.follower_reads.on_batch_timeout(ctx, self.leader)
         elif name == "forward":
             self.forwarder.flush(ctx)
         elif name == "transfer":
             self.transfer.fail(self, ctx, "the leadership transfer timed out")
         else:
             super().on_timer(ctx, name)
+
+    def _on_read_batch_timeout(self, ctx: Context) -> None:
+        self.read_batch.close(ctx)
+        if self.quorum_reads.queued:
+            self.quorum_reads.start_round(self, ctx)
+        if self.read_index.is_waiting(self):
+            self.read_index.start_round(self, ctx)
 
     def _send_heartbeats(self, ctx: Context) -> None:
         super()._send_heartbeats(ctx)

@@ -8,6 +8,7 @@ the read began, a member of that quorum has accepted it, so the read observes it
   therefore echo ``process``, an identifier that changes whenever the requester restarts.
 - A slot accepted by a minority can lie beyond the end of a later leader's log, and would not be chosen until enough new
   requests arrive. A replica that waits for such a slot asks the leader to fill it with a no-op.
+- With ``batch_size``, waiting reads share a query (``ReadBatch`` in common/batching.py).
 """
 
 from __future__ import annotations
@@ -46,26 +47,38 @@ class Fill(Message, frozen=True, gc=False):
 class QuorumReads(State):
     """A replica's pending quorum reads."""
 
-    __slots__ = ("queries", "round", "waiting")
+    __slots__ = ("in_flight", "queries", "queued", "round", "waiting")
 
     def __init__(self) -> None:
+        self.in_flight: set[Command] = set()
+        """All pending reads."""
+        self.queued: list[Command] = []
+        """Reads that wait for the next query."""
         self.round = 0
         """Number of the latest query."""
-        self.queries: dict[int, tuple[Command, int, int]] = {}
-        """For each query in flight: the read, a bit mask of the responders, and the highest ``end`` reported."""
+        self.queries: dict[int, tuple[tuple[Command, ...], int, int]] = {}
+        """For each query in flight: the reads, a bit mask of the responders, and the highest ``end`` reported."""
         self.waiting: list[tuple[int, Command]] = []
         """(slot, read) pairs. Each read waits until all slots below ``slot`` are executed."""
 
     def on_read(self, paxos: ExtendedMultiPaxos, ctx: Context, command: Command) -> None:
-        """Query all acceptors, unless this read is already pending."""
-        pending = {read for read, _, _ in self.queries.values()} | {read for _, read in self.waiting}
-        if command not in pending:
-            self.round += 1
-            self.queries[self.round] = (command, 0, 0)
-            query = ReadQuery(paxos.repair.process, self.round)
-            ctx.broadcast_unsynced(paxos.acceptors, query)
-            if not paxos.roles.is_learner:
-                self.on_read_query(paxos, ctx, paxos.me, query)
+        """Add a read to the next query, unless it is already pending."""
+        if command not in self.in_flight:
+            self.in_flight.add(command)
+            self.queued.append(command)
+            if paxos.read_batch.add(ctx):
+                self.start_round(paxos, ctx)
+
+    def start_round(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
+        """Query all acceptors for the queued reads."""
+        self.round += 1
+        self.queries[self.round] = (tuple(self.queued), 0, 0)
+        self.queued = []
+
+        query = ReadQuery(paxos.repair.process, self.round)
+        ctx.broadcast_unsynced(paxos.acceptors, query)
+        if not paxos.roles.is_learner:
+            self.on_read_query(paxos, ctx, paxos.me, query)
 
     def on_read_query(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: ReadQuery) -> None:
         """Report the end of the log, unless this replica has lost its state."""
@@ -82,19 +95,19 @@ class QuorumReads(State):
         return max(paxos.repair.holes_from(paxos, paxos.log.end), default=paxos.log.end - 1) + 1
 
     def on_read_reply(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: ReadReply) -> None:
-        """Count a reply. With a quorum, the read waits for the highest reported slot."""
+        """Count a reply. With a quorum, the reads wait for the highest reported slot."""
         query = self.queries.get(message.round)
         if query is None or message.process != paxos.repair.process:
             return
-        command, replied, end = query
+        reads, replied, end = query
         replied |= 1 << source
         end = max(end, message.end)
         if replied.bit_count() < paxos.phase1_quorum:
-            self.queries[message.round] = (command, replied, end)
+            self.queries[message.round] = (reads, replied, end)
             return
         del self.queries[message.round]
         slot = self.required_slot(end)
-        self.waiting.append((slot, command))
+        self.waiting += [(slot, read) for read in reads]
         paxos.wake_at = min(paxos.wake_at, slot)
         if paxos.slot_out >= paxos.wake_at:
             paxos._wake(ctx)
@@ -115,6 +128,7 @@ class QuorumReads(State):
         ready = [command for slot, command in self.waiting if slot <= paxos.slot_out]
         self.waiting = [(slot, command) for slot, command in self.waiting if slot > paxos.slot_out]
         for command in ready:
+            self.in_flight.discard(command)
             ctx.read(command)
             ctx.answer(command)
 

@@ -8,6 +8,7 @@ The leader serves a read, or gives another replica a read index (common/follower
 - The leader has executed all slots recovered in phase 1. No other replica can then have executed more than the leader.
 
 No clock is needed. With ``reads = "lease"``, a valid lease replaces the confirmation of a follower's request.
+With ``batch_size``, waiting reads share a round (``ReadBatch`` in common/batching.py).
 """
 
 from __future__ import annotations
@@ -55,7 +56,8 @@ class ReadIndex(State):
     def serve(self, paxos: ExtendedMultiPaxos, ctx: Context, command: Command) -> None:
         """Serve a read after the next confirmation round."""
         self.unconfirmed.append((self.round + 1, command))
-        self.start_round(paxos, ctx)
+        if paxos.read_batch.add(ctx):
+            self.start_round(paxos, ctx)
 
     def on_request(self, paxos: ExtendedMultiPaxos, ctx: Context, source: int, message: ReadIndexRequest) -> None:
         """Send a read index immediately under a valid lease, and otherwise after the next confirmation round."""
@@ -65,7 +67,8 @@ class ReadIndex(State):
             ctx.send_unsynced(source, ReadIndexReply(message.process, message.number, paxos.promised, paxos.slot_out))
         else:
             paxos.follower_reads.hold(source, message, self.round + 1)
-            self.start_round(paxos, ctx)
+            if paxos.follower_reads.requests_have_waited() or paxos.read_batch.add(ctx):
+                self.start_round(paxos, ctx)
 
     def is_waiting(self, paxos: ExtendedMultiPaxos) -> bool:
         """Whether a read or a request for a read index is pending."""

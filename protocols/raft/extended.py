@@ -24,7 +24,7 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, full_batch
+from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, ReadBatch, full_batch
 from consensus_bench.protocols.common.flow_control import count_fitting
 from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
 from consensus_bench.protocols.common.forwarded_reads import ReadsAnswered
@@ -67,8 +67,8 @@ class ExtendedRaft(RaftCore):
 
     __slots__ = (
         "barrier", "batch_ns", "batches", "elections", "follower_reads", "forwarder", "health", "membership",
-        "omits_ack", "queues", "reads", "repair", "roles", "salvage", "snapshots", "succession", "survey", "term_start",
-        "thrifty", "transfer", "wake_at",
+        "omits_ack", "queues", "read_batch", "reads", "repair", "roles", "salvage", "snapshots", "succession", "survey",
+        "term_start", "thrifty", "transfer", "wake_at",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batches", "queues", "roles", "wake_at")
     name = "raft-extended"
@@ -104,6 +104,7 @@ class ExtendedRaft(RaftCore):
         self.queues = self.batches or self.roles.is_witness
         """Whether this server, as leader, queues each request. A witness keeps its queue for its successor."""
         self.batch_ns = ns(options.batch_ms) if self.batches else 0
+        self.read_batch = ReadBatch("round", options.batch_size, self.batch_ns)
         self.forwarder = Forwarder(cluster.size, options.batch_size, self.batch_ns, self.heartbeat_ns)
 
         self.term_start = 0
@@ -117,7 +118,7 @@ class ExtendedRaft(RaftCore):
 
         self.elections = self.elections_type()
         self.reads = self.reads_type(cluster.size, options, self._shortest_timeout_ns())
-        self.follower_reads = self.follower_reads_type(False, self.retry_ns)
+        self.follower_reads = self.follower_reads_type(False, self.retry_ns, options.batch_size, self.batch_ns)
         self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
         self.membership = self.membership_type(cluster.size, options.first_members, mask_of(options.learners))
         self.snapshots = self.snapshots_type(options.snapshot_every)
@@ -174,6 +175,10 @@ class ExtendedRaft(RaftCore):
             self.transfer.fail(self, ctx, "the leadership transfer timed out")
         elif name == "read":
             self.follower_reads.retry(ctx, self.leader)
+        elif name == "round":
+            self.reads.on_batch_timeout(self, ctx)
+        elif name == "index":
+            self.follower_reads.on_batch_timeout(ctx, self.leader)
         elif name == "forward":
             self.forwarder.flush(ctx)
         elif name == "batch":

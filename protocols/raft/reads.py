@@ -3,7 +3,7 @@
 A leader can serve a read from its state machine if it knows that it is still the leader:
 
 - With ``reads = "index"`` (ReadIndex), a majority acknowledges a confirmation round that started after the read
-  arrived.
+  arrived. With ``batch_size``, waiting reads share that round (``ReadBatch`` in common/batching.py).
 - With ``reads = "lease"``, each follower that acknowledges a round also promises to grant no votes until the minimum
   election timeout has passed. The lease starts when the round was *sent* and is shortened by ``clock_drift_bound``.
   Reads can be stale if clock rates differ by more than that, or if a clock steps: the leader's back, which prolongs
@@ -118,7 +118,8 @@ class Reads(State):
         else:
             self.unconfirmed.append((self.round + 1, command))
             raft._plan_wake()
-            self.start_round(raft, ctx)
+            if raft.read_batch.add(ctx):
+                self.start_round(raft, ctx)
 
     def on_index_request(self, raft: ExtendedRaft, ctx: Context, source: int, message: ReadIndexRequest) -> None:
         """Send a read index immediately under a valid lease, and otherwise after the next confirmation round."""
@@ -129,7 +130,8 @@ class Reads(State):
             ctx.send_unsynced(source, reply)
         else:
             raft.follower_reads.hold(source, message, self.round + 1)
-            self.start_round(raft, ctx)
+            if raft.follower_reads.requests_have_waited() or raft.read_batch.add(ctx):
+                self.start_round(raft, ctx)
 
     def is_waiting(self, raft: ExtendedRaft) -> bool:
         """Whether a read or a request for a read index is pending."""
@@ -147,6 +149,12 @@ class Reads(State):
         ctx.broadcast_unsynced(raft.roles.other_voters, Confirm(raft.current_term, self.round))
         if raft.majority == 1:
             self.count_confirmations(raft, ctx)  # a single member is its own majority
+
+    def on_batch_timeout(self, raft: ExtendedRaft, ctx: Context) -> None:
+        """Start the round of a partial batch. No reads wait at a leader that has stepped down since."""
+        raft.read_batch.close(ctx)
+        if self.is_waiting(raft):
+            self.start_round(raft, ctx)
 
     def on_confirmed(self, raft: ExtendedRaft, ctx: Context, source: int, message: Confirmed) -> None:
         """Record a follower's confirmation."""
