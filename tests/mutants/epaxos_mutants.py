@@ -46,7 +46,7 @@ from consensus_bench.protocols.epaxos.messages import (
 from consensus_bench.protocols.epaxos.numbering import EPOCH_SIZE
 from consensus_bench.protocols.epaxos.published import PublishedRules, TryPreAccept
 from consensus_bench.protocols.epaxos.queueing import Queueing
-from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads
+from consensus_bench.protocols.epaxos.quorum_reads import QuorumReads, ReadQueryBatch
 from consensus_bench.protocols.epaxos.recovery import CorrectedRules, Validate
 from consensus_bench.protocols.epaxos.repair.fences import RepairReply
 from consensus_bench.protocols.epaxos.repair.repair import Repair
@@ -921,6 +921,34 @@ class ServesSwapsLocally(Mutant):
             ctx.read_local(command)
 
 
+READ_BATCHES = "tests/protocols/common/test_read_batches.py::test_a_mutant_returns_a_stale_value"
+
+
+@with_part(Mutant, killed_by=READ_BATCHES, settings={"reads": "quorum", "batch_size": 4})
+class JoinsQueryInFlight(QuorumReads):
+    """Lets a read share a query of its key that began before the read arrived."""
+
+    __slots__ = ()
+
+    def on_read(self, epaxos: EPaxos, ctx: Context, command: Command) -> None:
+        for number, (reads, voters, known) in self.queries.items():
+            if reads[0].key == command.key:
+                self.queries[number] = ((*reads, command), voters, known)
+        super().on_read(epaxos, ctx, command)
+
+
+@with_part(Mutant, killed_by=READ_BATCHES, settings={"reads": "quorum", "batch_size": 4})
+class RepliesForFirstKeyOnly(QuorumReads):
+    """Reports the writes of a batch's first key for all its keys."""
+
+    __slots__ = ()
+
+    def on_query_batch(self, epaxos: EPaxos, ctx: Context, source: int, message: ReadQueryBatch) -> None:
+        keys = message.keys[:1] * len(message.keys)
+        super().on_query_batch(epaxos, ctx, source, ReadQueryBatch(message.process, message.round, keys))
+
+
+UNSCORED = (JoinsQueryInFlight, RepliesForFirstKeyOnly)
 MUTANTS: tuple[type[Mutant], ...] = (
     ServesSwapsLocally,
     AcceptsBelowItsPromise, SingleBallot, RecoveryIgnoresAcceptedValues, JoinsBallotBelowItsPromise,

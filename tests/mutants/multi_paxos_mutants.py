@@ -1101,6 +1101,37 @@ class ReadReplyOmitsUnreadableSlots(QuorumReads):
         return paxos.log.end
 
 
+READ_BATCHES = "tests/protocols/common/test_read_batches.py::test_a_mutant_returns_a_stale_value"
+
+
+@with_part(Mutant, killed_by=READ_BATCHES, settings={"reads": "index", "batch_size": 4})
+class JoinsRoundInFlight(ReadIndex):
+    """Lets a read share a confirmation round that began before the read arrived."""
+
+    __slots__ = ()
+
+    def serve(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
+        if self.unconfirmed:
+            self.unconfirmed.append((self.unconfirmed[-1][0], command))
+        else:
+            super().serve(paxos, ctx, command)
+
+
+@with_part(Mutant, killed_by=READ_BATCHES, settings={"reads": "quorum", "batch_size": 4})
+class JoinsQueryInFlight(QuorumReads):
+    """Lets a read share a query that began before the read arrived."""
+
+    __slots__ = ()
+
+    def on_read(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
+        if self.round in self.queries:
+            reads, replied, end = self.queries[self.round]
+            self.queries[self.round] = ((*reads, command), replied, end)
+        else:
+            super().on_read(paxos, ctx, command)
+
+
+UNSCORED = (JoinsRoundInFlight, JoinsQueryInFlight)
 MUTANTS = (
     ReadsLocallyWithoutLeader,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,

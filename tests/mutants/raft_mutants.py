@@ -1169,6 +1169,23 @@ class IgnoresTermOfPeerSnapshot(Salvage):
         super().on_gap_snapshot(raft, ctx, msgspec.structs.replace(message, term=raft.current_term))
 
 
+READ_BATCHES = "tests/protocols/common/test_read_batches.py::test_a_mutant_returns_a_stale_value"
+
+
+@with_part(Mutant, killed_by=READ_BATCHES, settings={"reads": "index", "batch_size": 4})
+class JoinsRoundInFlight(Reads):
+    """Lets a read share a confirmation round that began before the read arrived."""
+
+    __slots__ = ()
+
+    def serve(self, raft: Raft, ctx: Context, command: Command) -> None:
+        if self.unconfirmed:
+            self.unconfirmed.append((self.unconfirmed[-1][0], command))
+        else:
+            super().serve(raft, ctx, command)
+
+
+UNSCORED = (JoinsRoundInFlight,)
 MUTANTS: tuple[type[Mutant], ...] = (
     ReadsUncommittedLocally,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,

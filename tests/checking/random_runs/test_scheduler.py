@@ -61,7 +61,7 @@ BATCHED = {"batch_size": 2, "thrifty": True}
 FOLLOWER_READS = {"reads": "index", "follower_reads": True}
 PREFERRED = {"preferred_leaders": (2, 1)}
 OPTIMIZED = {
-    "epaxos": [{**BATCHED, "inline_bytes": 0}],
+    "epaxos": [{**BATCHED, "inline_bytes": 0}, {**BATCHED, "reads": "quorum"}],
     "multi-paxos": [BATCHED, {"reads": "lease"}, FOLLOWER_READS, PREFERRED],
     "raft": [BATCHED, FOLLOWER_READS, PREFERRED],
 }
