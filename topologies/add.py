@@ -12,6 +12,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.tabular.writing import write_rows
 from consensus_bench.topology import load_topology
+from consensus_bench.topology.loading import CORRECTED
 
 HERE = Path(__file__).parent
 
@@ -30,8 +31,8 @@ def main(name: str, exports: tuple[str, ...], notice: TextIO | None, **flags: An
     If each statistic is in a separate file, label the files: p50=median.json p90=slow.json.
     """
     target = HERE / f"{name}.csv"
-    if target.exists():
-        raise click.UsageError(f"{target} exists, and stored results may depend on it: choose another name")
+    if target.exists() or name == CORRECTED:
+        raise click.UsageError(f"{name} exists, and stored results may depend on it: choose another name")
     try:
         columns, statistic = read(exports)
         flags["notice"] = notice.read() if notice else ""

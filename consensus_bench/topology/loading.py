@@ -11,11 +11,12 @@ import math
 import os
 import re
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from functools import cache, lru_cache
 from importlib.resources import files
 from importlib.resources.abc import Traversable
+from itertools import starmap
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -44,6 +45,11 @@ from consensus_bench.topology.table_format import TableFormat
 SITES_FILE: Final = "sites.csv"
 NOT_STATED: Final = "not stated"
 _PING_EXTENSIONS: Final = ("dat", "txt", "log", "out", "csv", "json")
+CORRECTED: Final = "aws-2025-net"
+"""This built-in matrix has no file. It is ``_UNCORRECTED`` without the overhead of its monitor."""
+_UNCORRECTED: Final = "aws-2025"
+_OVERHEAD_MS: Final = 3.3
+"""The median of the diagonal, where the network itself takes almost no time."""
 
 
 class _Place(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -66,7 +72,14 @@ class _Metadata(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class _LoadedTopology(Topology, frozen=True, kw_only=True):
-    """A matrix whose errors can refer to the built-in data."""
+    """A matrix whose site names and errors can refer to the built-in data."""
+
+    def matching_sites(self, name: str) -> list[str]:
+        found = super().matching_sites(name)
+        place = None if found else _provider_names().get(frozenset(place_words(name)))
+        if place is None:
+            return found
+        return [site for site, location in zip(self.sites, self.locations, strict=True) if location == place]
 
     def _elsewhere(self, name: str) -> str:
         """Return the hint for a real region or city that this matrix lacks, or "" if ``name`` may be a typo.
@@ -90,7 +103,8 @@ def shipped_folder() -> Traversable:
 def topology_names() -> list[str]:
     """Return the sorted names of the built-in matrices."""
     names = (entry.name for entry in shipped_folder().iterdir())
-    return sorted(name.removesuffix(".csv") for name in names if name.endswith(".csv") and name != SITES_FILE)
+    stored = [name.removesuffix(".csv") for name in names if name.endswith(".csv") and name != SITES_FILE]
+    return sorted([*stored, CORRECTED])
 
 
 def load_topology(
@@ -133,7 +147,23 @@ def _load(name_or_path: str, given: TableFormat) -> tuple[Topology, str]:
 
 @cache
 def _load_built_in(name: str, given: TableFormat) -> Topology:
+    if name == CORRECTED:
+        return _without_overhead(_load_built_in(_UNCORRECTED, given))
     return _load_table(shipped_folder() / f"{name}.csv", shipped_folder() / f"{name}.toml", given)
+
+
+def _without_overhead(measured: Topology) -> Topology:
+    def corrected(source: int, row: Sequence[float]) -> tuple[float, ...]:
+        return tuple(0.0 if to == source else max(0.0, round(ms - _OVERHEAD_MS, 3)) for to, ms in enumerate(row))
+
+    return msgspec.structs.replace(
+        measured,
+        name=CORRECTED,
+        values=tuple(tuple(starmap(corrected, enumerate(matrix))) for matrix in measured.values),
+        statistic=f"{measured.statistic}, less {_OVERHEAD_MS} ms",
+        note=f"This is {measured.name} without its monitor's overhead. A round trip between nearby regions is "
+        "uncertain by about a tenth, so use your own pings there.",
+    )
 
 
 def _stem(file: Traversable) -> str:
@@ -223,7 +253,21 @@ def _cities() -> dict[frozenset[str], Location]:
 
 
 @cache
+def _provider_names() -> dict[frozenset[str], Location]:
+    """Map the words of a name such as "Europe (Ireland)", and of each part that is unique, to the region's location."""
+    places: dict[frozenset[str], set[Location]] = {}
+    for row in _regions():
+        for name in filter(None, (row["name"], *names_in(row["name"]))):
+            places.setdefault(frozenset(place_words(name)), set()).add(known_locations()[row["region"]])
+    return {words: place for words, (place, *others) in places.items() if not others}
+
+
+def _regions() -> list[dict[str, str]]:
+    return list(csv.DictReader((shipped_folder() / SITES_FILE).read_text(encoding="utf-8").splitlines(), restval=""))
+
+
+@cache
 def known_locations() -> dict[str, Location]:
     """Map cloud regions to their published locations, accurate to the nearest city."""
-    rows = csv.DictReader((shipped_folder() / SITES_FILE).read_text(encoding="utf-8").splitlines())
+    rows = _regions()
     return {row["region"]: Location(row["place"], float(row["latitude"]), float(row["longitude"])) for row in rows}

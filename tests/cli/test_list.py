@@ -77,7 +77,7 @@ def test_lines_wrap_at_the_terminal_width(monkeypatch: pytest.MonkeyPatch, capsy
         (["compare", "--protocols"], "epaxos,r", ["epaxos,raft", "epaxos,raft-etcd", "epaxos,raft-hashicorp"]),
         (["run", "x.toml", "--profile"], "z", ["zero"]),
         (["compare", "--workload"], "ycsb-a", ["ycsb-a"]),
-        (["compare", "--topology"], "aws-20", ["aws-2020", "aws-2021", "aws-2025"]),
+        (["compare", "--topology"], "aws-20", ["aws-2020", "aws-2021", "aws-2025", "aws-2025-net"]),
     ],
 )
 def test_completion_of_commands_flags_and_values(args: list[str], incomplete: str, expected: list[str]) -> None:

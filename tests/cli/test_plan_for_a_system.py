@@ -194,7 +194,7 @@ def test_a_system_without_a_preset_is_not_given_the_downtime_of_raft(tmp_path, s
 
 
 def test_each_figure_of_the_worst_region_loss_is_a_maximum():
-    topology, a, b = load_topology("aws-2025"), "us-east-1", "us-east-2"
+    topology, a, b = load_topology("aws-2025-net"), "us-east-1", "us-east-2"
     found = Validation(0, 0, 3100, (), b, {a: 3000, b: 3100}, {"leader": 9000, a: 1800, b: 0}, {a: 3000, b: 3100})
     assert _worst_region(topology, found) == ("1.8 s / 3.1 s", "Northern Virginia")
     fatal = Validation(0, 0, math.inf, (), b, {a: 3000, b: math.inf}, {a: 1800}, {a: 3000})

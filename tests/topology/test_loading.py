@@ -30,7 +30,8 @@ def error_message(name_or_path: str) -> str:
 
 
 def test_the_shipped_names() -> None:
-    assert topology_names() == ["aws-2020", "aws-2021", "aws-2025", "epaxos-sosp13", "gcp-2019", "paxi-wan"]
+    aws = ["aws-2020", "aws-2021", "aws-2025", "aws-2025-net"]
+    assert topology_names() == [*aws, "epaxos-sosp13", "gcp-2019", "paxi-wan"]
 
 
 @pytest.mark.parametrize("name", topology_names())

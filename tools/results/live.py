@@ -25,6 +25,7 @@ from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 PAGE: Final = RESULTS / "live/live.md"
 MANUAL: Final = ROOT / "docs/validation.md"
 PROFILE: Final = "profile.toml"
+_AWS: Final = "--topology aws-2025"
 _GCP: Final = "--topology gcp-2019 --sites us-central1,us-east4,us-west1,europe-west1,asia-northeast1"
 _LATENCY: Final = "--protocols multi-paxos,raft,epaxos,etcd --duration 12"
 _FAILOVER: Final = (
@@ -32,10 +33,10 @@ _FAILOVER: Final = (
     "--fault crash-leader --fault pause-leader --fault 'partition:leader|replicas' --fault deaf-leader",
 )
 RUNS: Final = {
-    "latency-aws": (f"{_LATENCY} --clients 1",),
+    "latency-aws": (f"{_LATENCY} --clients 1", _AWS),
     "latency-gcp": (f"{_LATENCY} --clients 1", _GCP),
-    "latency-loaded": (f"{_LATENCY} --clients 10", "--sites Virginia,Oregon,Dublin"),
-    "downtime-aws": (*_FAILOVER, "--runs 30 --jobs 4 --sites Virginia,Oregon,Dublin"),
+    "latency-loaded": (f"{_LATENCY} --clients 10", f"{_AWS} --sites Virginia,Oregon,Dublin"),
+    "downtime-aws": (*_FAILOVER, f"--runs 30 --jobs 4 {_AWS} --sites Virginia,Oregon,Dublin"),
     "downtime-gcp": (*_FAILOVER, _GCP, "--runs 12 --jobs 3"),
 }
 """The flags of each ``consensus-bench live`` run. Each string is one line of the command in results/live/live.md."""

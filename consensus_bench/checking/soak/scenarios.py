@@ -48,6 +48,7 @@ from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology import Topology, load_topology, topology_names
 from consensus_bench.topology.closed_forms import ROUTES, majority
 from consensus_bench.topology.deployment import resolve_sites
+from consensus_bench.topology.loading import CORRECTED
 
 REPLICAS: Final = (3, 3, 5, 5, 7)
 """Cluster sizes, weighted towards small ones: many small runs find more bugs than a few large ones."""
@@ -255,7 +256,8 @@ def _deployment(seed: int, replicas: int | None) -> tuple[Topology, tuple[str, .
 
 @cache
 def _topologies() -> tuple[Topology, ...]:
-    return tuple(load_topology(name) for name in topology_names())
+    """Return the measured matrices. One more would change the scenario of every seed."""
+    return tuple(load_topology(name) for name in topology_names() if name != CORRECTED)
 
 
 def _sites(draw: Random, replicas: int | None, near: bool) -> tuple[Topology, tuple[str, ...], tuple[str, ...]]:

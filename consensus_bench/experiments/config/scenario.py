@@ -131,9 +131,9 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "Use this hardware profile of CPU, NIC and disk overhead (docs/scenarios.md#profiles). Adjust it with --set "
         "profile.KEY=VALUE.", "NAME|FILE", "Cluster", accepts="str | Path | Profile | Mapping[str, Any]",
         always_saved=True, entry_needs=conditions.PROFILE_NEEDS)] = DEFAULT_PROFILE
-    # The default of 2% lies between the jitter measured with pings and that measured with HTTP requests. As one-way
+    # The default of 2% lies between the jitter measured with pings and that measured with TCP connections. As one-way
     # coefficients of variation, the ICMP pings of aws-2020 give 0.43% (median of 342 pairs; 90th percentile 1.6%), and
-    # a log-normal fit to the p50 and p90 of the HTTP requests in aws-2025 gives 4.3% (median pair).
+    # a log-normal fit to the p50 and p90 of the connection times in aws-2025 gives 4.3% (median pair).
     jitter: Annotated[str, Setting(
         "Choose the distribution of message delays; CV is the coefficient of variation.", "none|lognormal:CV|empirical",
         "Cluster", always_saved=True)] = "lognormal:0.02"
@@ -156,7 +156,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     client_timeout_ms: Annotated[float, Setting(
         "Retry a request at another replica after this time.", "MS", "Load", name="client_timeout", least=1, most=1e9,
         always_saved=True)] = 10_000.0
-    # The diagonal of the latency matrix is not used for this, because in aws-2025 it measures HTTP handling.
+    # The diagonal of the latency matrix is not used for this, because in aws-2025 it is the monitor's overhead.
     local_rtt_ms: Annotated[float, Setting(
         "Set the round-trip time between a client and its local replica.", "MS", "Cluster", name="local_rtt", least=0,
         most=1000, always_saved=True, needs=(conditions.LOCAL_CLIENTS,))] = 0.0

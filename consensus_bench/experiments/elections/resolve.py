@@ -12,6 +12,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 from consensus_bench.experiments.config.contradictions import warn_of_contradictions
+from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
 from consensus_bench.experiments.elections.trial import Range, Trial
@@ -68,6 +69,7 @@ def prepare(e: Elections) -> Prepared:
     resolved = {
         **e.identity(), "servers": size, "sites": sites, "since": since, "options": options,
         "one_way": None if sites else e.one_way or DEFAULT_ONE_WAY,
+        "topology": (e.topology or DEFAULT_TOPOLOGY) if sites else None,
     }  # fmt: skip
     identity = msgspec.json.decode(msgspec.json.encode(resolved))  # tuples become lists, as in a saved manifest
     trial = Trial(
@@ -130,7 +132,8 @@ def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...],
         return (), tuple(tuple(0 if a == b else mean for b in range(size)) for a in range(size)), bounds, []
     if e.one_way is not None:
         raise ConfigError(f"--one-way {e.one_way}: give either this or --topology and --sites")
-    topology = load_topology(e.topology or "aws-2025", ZONE_RTT_MS if e.zone_rtt_ms is None else e.zone_rtt_ms, e.table)
+    zone_rtt_ms = ZONE_RTT_MS if e.zone_rtt_ms is None else e.zone_rtt_ms
+    topology = load_topology(e.topology or DEFAULT_TOPOLOGY, zone_rtt_ms, e.table)
     if not e.sites:
         raise ConfigError(f"--topology {topology.name}: give --sites too, one for each server")
     sites, _ = resolve_sites(topology, e.sites)

@@ -17,6 +17,7 @@ from consensus_bench.contract.options import option_value
 from consensus_bench.contract.text import Explained
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.experiments.upgrades.scenarios import with_recorded_topology
 from consensus_bench.inputs.notices import table_doubts, with_facts
 from consensus_bench.topology.matrix import Location
 
@@ -313,7 +314,7 @@ def _rearranged(manifest: Mapping[str, Any]) -> dict[str, Any]:
     profile = data.get("profile")
     code = data.get("code")
     if isinstance(scenario, Mapping):
-        data["settings"] = scenario
+        data["settings"] = with_recorded_topology(manifest)
         if "route" not in scenario:  # 0.3.0 added the route and the second method
             data["scenario"] = {"method": 1, **scenario}
         if data.get("kind", "compare") not in _RESOLVED_KINDS:

@@ -12,7 +12,7 @@ from consensus_bench.contract.registry import display_name, find_protocol, split
 from consensus_bench.contract.user_code import Snapshot, pinned
 from consensus_bench.experiments.config.ignored import warn_of
 from consensus_bench.experiments.config.roles import study_roles
-from consensus_bench.experiments.config.scenario import LOCAL_THINK_MS, Scenario
+from consensus_bench.experiments.config.scenario import DEFAULT_TOPOLOGY, LOCAL_THINK_MS, Scenario
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.metrics.intervals import more_seeds, runs_for
 from consensus_bench.experiments.metrics.treatment import FAULT_COLUMNS, faults_before_load
@@ -31,7 +31,7 @@ from consensus_bench.experiments.study.ignored import ignored_in_study
 from consensus_bench.experiments.study.shared_setup import SharedSetup
 from consensus_bench.experiments.study.tasks import ELECTIONS, Simulation, Work, columns, shares_of, work_at
 from consensus_bench.experiments.throughput import settings as throughput
-from consensus_bench.experiments.upgrades.scenarios import without_version
+from consensus_bench.experiments.upgrades.scenarios import with_topology, without_version
 from consensus_bench.inputs.workloads.reading import collected_readings
 from consensus_bench.inputs.workloads.sources import with_defaults
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
@@ -151,6 +151,8 @@ def _parse(given: Mapping[str, Any], where: str) -> tuple[dict[str, Any], dict[s
     if type(sample) is not int or sample < 0:
         raise ConfigError(f"{prefix}sample = {sample!r}: expected a number of combinations")
     design = {"vary": {key: list(values) for key, values in vary.items()}, "points": listed, "sample": sample}
+    named = with_topology(data | design, DEFAULT_TOPOLOGY)  # a manifest without one would mean the former default
+    data = {key: value for key, value in named.items() if key not in design}
     if "kind" not in data and has_local_reads(data | design):  # all combinations must have the same clients
         data["workload"] = with_defaults(data.get("workload", {}), think_ms=LOCAL_THINK_MS)
     if data.get("kind") == failover.KIND:

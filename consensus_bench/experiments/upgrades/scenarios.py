@@ -43,6 +43,8 @@ of the shipped profiles, and preloaded YCSB records. Version 5 only adds keys, s
 input files more strictly, and versions 7 and 8 read latency tables differently; see config/saved_inputs.py. Version 9
 shortens the default runs within one region. Version 10 has the defaults of release 0.11.0."""
 _LAST_WITH_FULL_LENGTHS: Final = 8
+_FORMER_TOPOLOGY: Final = "aws-2025"
+"""The default up to version 9, whose studies and elections did not record it."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
@@ -82,6 +84,8 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
     check_version(version := found.pop("version", None))
     if version is None:
         return found
+    if version <= 9:
+        found = with_topology(found, _FORMER_TOPOLOGY)
     if version <= 5 and "defaults" in found:  # a saved file
         found = with_former_duration(found)
     if version <= 7:
@@ -111,6 +115,21 @@ def setting_tables(data: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """Return ``data`` and, in a study, the tables of its varied settings."""
     tables = [data, data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
     return [table for table in tables if isinstance(table, Mapping)]
+
+
+def with_topology(data: Mapping[str, Any], default: str, kind: Any = None) -> dict[str, Any]:
+    """Name the ``default`` matrix, unless ``data`` names or varies one. Elections without sites need none."""
+    given = {key for table in setting_tables(data) for key, value in table.items() if value not in (None, [], ())}
+    needs_none = data.get("kind", kind) == "elections" and "sites" not in given
+    return dict(data) if needs_none or "topology" in given else {**data, "topology": default}
+
+
+def with_recorded_topology(manifest: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the scenario in ``manifest``, with its matrix even if it omits that."""
+    scenario = manifest.get("scenario", {})
+    kind = manifest.get("kind")
+    may_omit = scenario and kind in ("study", "elections")
+    return with_topology(scenario, _FORMER_TOPOLOGY, kind) if may_omit else dict(scenario)
 
 
 def with_former_trials(data: Mapping[str, Any]) -> dict[str, Any]:
@@ -237,7 +256,7 @@ def has_full_lengths(data: Mapping[str, Any]) -> bool:
 
 def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
     """Return the scenario in ``manifest``, with its route and the kinds of its nemesis even if it omits them."""
-    scenario = manifest.get("scenario", {})
+    scenario = with_recorded_topology(manifest)
     # Since version 4, every manifest of a scenario with clients records the route.
     if scenario and "route" not in scenario and manifest.get("kind", "compare") in _KINDS_WITH_CLIENTS:
         workload = scenario.get("workload")
@@ -295,6 +314,7 @@ def upgraded(
         found = with_current_faults(found)
     used = ", ".join(_differences(data, release, default_protocols))
     found = _from_version_3(with_current_profile(with_former_trials(found)))
+    found = with_topology(found, _FORMER_TOPOLOGY)
     found["defaults"] = FORMER_DEFAULTS[release]
     return found, used and f"was saved by release 0.1.0 ({release}) and uses that release's defaults: {used}"
 

@@ -68,7 +68,7 @@ def test_regions_and_cities_are_understood_wherever_a_site_is_named() -> None:
 
 def test_the_best_leader_minimizes_mean_latency() -> None:
     """With three replicas, latency is the round trip to the leader plus the leader's round trip to its nearest peer."""
-    topology = load_topology("aws-2025")
+    topology = load_topology("aws-2025-net")
     for sites in permutations(SITES):
         setup = prepare(small(sites=list(sites)))
 
@@ -114,13 +114,13 @@ def test_options_of_an_unused_protocol_are_validated() -> None:
         ({"topology": "aws-2026"}, "topology 'aws-2026'.*did you mean 'aws-2025'"),
         (
             {"sites": ["us-east-1", "us-west-2", "eu-wst-1"]},
-            "site 'eu-wst-1' is not in topology aws-2025; did you mean 'eu-west-1'",
+            "site 'eu-wst-1' is not in topology aws-2025-net; did you mean 'eu-west-1'",
         ),
         ({"sites": ["us-east-1a", "us-west-2", "us-east-1a"]}, "site 'us-east-1a' is named twice"),
         ({"sites": ["us-east-1:2"]}, "too few replicas"),
         ({"zone_rtt_ms": -1}, "zone_rtt_ms = -1"),
         ({"sites": ["us-east-1", "us-west-2"]}, "too few replicas"),
-        ({"client_sites": ["mars"]}, "site 'mars' is not in topology aws-2025"),
+        ({"client_sites": ["mars"]}, "site 'mars' is not in topology aws-2025-net"),
         ({"topology": "gcp-2019", "sites": []}, "sites: choose from the 20 sites of gcp-2019"),
         ({"leader": "sa-east-1"}, "leader 'sa-east-1' is not a replica's site"),
         ({"leader": "Dubiln"}, "leader 'Dubiln' is not a replica's site; did you mean 'Dublin'"),

@@ -1,0 +1,66 @@
+"""Files up to scenario version 9 keep the matrix that was their default, and later ones record theirs."""
+
+import tomllib
+
+import pytest
+
+from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.elections.resolve import prepare, scenario_text
+from consensus_bench.experiments.elections.settings import Elections
+from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.experiments.study.spec import identity_of
+from consensus_bench.experiments.throughput.settings import Throughput
+from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
+
+SITES = 'sites = ["London", "Paris", "Frankfurt"]'
+BY_VERSION = pytest.mark.parametrize(("version", "matrix"), [(2, "aws-2025"), (9, "aws-2025"), (10, "aws-2025-net")])
+
+
+def read(folder, kind, *lines):
+    file = folder / "own.toml"
+    file.write_text("\n".join(lines))
+    return read_scenario(file).settings(kind, {})
+
+
+@BY_VERSION
+@pytest.mark.parametrize("kind", [Scenario, Failover, Throughput])
+def test_a_scenario_has_the_matrix_of_its_version(kind, version, matrix, tmp_path):
+    assert read(tmp_path, kind, f"version = {version}").topology == matrix
+    assert read(tmp_path, kind, f"version = {version}", 'topology = "gcp-2019"').topology == "gcp-2019"
+
+
+@BY_VERSION
+def test_elections_save_their_matrix_if_they_have_sites(version, matrix, tmp_path):
+    def saved(*lines):
+        settings = read(tmp_path, Elections, f"version = {version}", 'kind = "elections"', *lines)
+        return tomllib.loads(scenario_text(prepare(settings)))
+
+    assert saved(SITES)["topology"] == matrix
+    assert "topology" not in saved()
+
+
+@BY_VERSION
+def test_a_study_records_its_matrix_unless_it_varies_or_needs_none(version, matrix, tmp_path):
+    def recorded(*lines):
+        return identity_of(read(tmp_path, StudyOptions, f"version = {version}", *lines).data).get("topology")
+
+    assert recorded("vary.clients = [1, 2]") == matrix
+    assert recorded('kind = "elections"', "[[points]]", SITES) == matrix
+    assert recorded('kind = "elections"', "vary.down = [0, 1]") is None
+    assert recorded('vary.topology = ["aws-2020", "aws-2021"]') is None
+
+
+@pytest.mark.parametrize(
+    ("kind", "scenario", "matrix"),
+    [
+        ("study", {"route": "nearest", "vary": {"clients": [1]}}, "aws-2025"),
+        ("elections", {"topology": None, "sites": ["us-east-1"]}, "aws-2025"),
+        ("elections", {"topology": None, "sites": []}, None),
+    ],
+)
+def test_a_manifest_without_a_matrix_had_the_former_one(kind, scenario, matrix):
+    manifest = {"kind": kind, "scenario": scenario}
+    assert recorded_scenario(manifest)["topology"] == Manifest.of(manifest).settings["topology"] == matrix
