@@ -78,9 +78,7 @@ class LiveRun:
         """Return the result and the history. Raise ``Stopped`` as soon as ``stop()`` is true."""
         try:
             with Sandbox() as sandbox:
-                settings = self.settings
-                etcd = self._etcd
-                self.cluster = EtcdCluster(settings, sandbox, etcd) if etcd else ReplicaCluster(settings, sandbox)
+                self.cluster = self._new_cluster(sandbox)
                 self._clients = Clients(self.cluster)
                 self.cluster.tasks.run(lambda: self._run(stop))
                 return self._check(key)
@@ -90,6 +88,11 @@ class LiveRun:
             return Result(key, [check], None, str(error)), table
         except OSError as error:
             raise ConfigError(f"the live run failed: {error}") from error
+
+    def _new_cluster(self, sandbox: Sandbox) -> LiveCluster:
+        if self._etcd:
+            return EtcdCluster(self.settings, sandbox, self._etcd)
+        return ReplicaCluster(self.settings, sandbox)
 
     async def _run(self, stop: Callable[[], bool]) -> None:
         import psutil  # not at the top, because it imports modules that depend on the platform

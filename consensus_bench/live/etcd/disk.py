@@ -73,9 +73,18 @@ class StallableDisk:
         try:
             while await _readable(listeners[0]):
                 await self._is_working.wait()
-                _permit_sync(listeners[0])
+                notification = _receive_sync(listeners[0])
+                if notification is not None:
+                    self._permit(listeners[0], notification)
         finally:
             os.close(listeners[0])
+
+    def _permit(self, listener: int, notification: bytes) -> None:
+        import fcntl  # Windows lacks it, and must be able to import this module
+
+        [number] = struct.unpack_from("Q", notification)
+        with suppress(FileNotFoundError):  # the call has ended since it was received
+            fcntl.ioctl(listener, _SEND, bytearray(struct.pack("QqiI", number, 0, 0, _CONTINUE)))
 
 
 async def _readable(descriptor: int) -> bool:
@@ -96,13 +105,14 @@ def _events(descriptor: int) -> int:
     return dict(poll.poll(0)).get(descriptor, 0)
 
 
-def _permit_sync(listener: int) -> None:
-    import fcntl  # Windows lacks it, and must be able to import this module
+def _receive_sync(listener: int) -> bytes | None:
+    """Return the ``struct seccomp_notif`` of a waiting sync, if there is one."""
+    import fcntl
 
     if not _events(listener) & select.POLLIN:  # receiving would block
-        return
+        return None
     with suppress(FileNotFoundError):  # the process was killed, or a signal makes it repeat the call
         notification = bytearray(_NOTIFICATION_BYTES)
         fcntl.ioctl(listener, _RECEIVE, notification)
-        [number] = struct.unpack_from("Q", notification)
-        fcntl.ioctl(listener, _SEND, bytearray(struct.pack("QqiI", number, 0, 0, _CONTINUE)))
+        return bytes(notification)
+    return None
