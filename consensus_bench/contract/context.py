@@ -11,7 +11,8 @@ example, the handler of a duplicate Prepare writes nothing. Without this rule, i
 promise is durable, and a crash could then allow two values to be chosen.
 
 The ``answer`` to a ``read`` acknowledges no write, so it waits only if its value could still be lost.
-docs/modelling.md#disk explains why it remains linearizable.
+With ``Replica.responds_on_quorum``, commits and responses wait for fewer writes too. docs/modelling.md#disk explains
+why both are safe.
 """
 
 from __future__ import annotations
@@ -45,6 +46,9 @@ READ: Final = 14  # (command, None)
 DECIDE: Final = 15  # (position, decision)
 READ_LOCAL: Final = 16  # (command, None)
 REPLY: Final = 17  # (command, (message, after))
+
+OUTCOMES: Final = frozenset((COMMIT, DECIDE, EXECUTE, ANSWER, REPLY, READ, TAKE_SNAPSHOT, INSTALL))
+"""The effects that use the state machine or the decisions. They stay in order, even if they overtake pending writes."""
 
 EFFECT_NAMES: Final = (
     "send", "broadcast", "send_unsynced", "broadcast_unsynced", "persist", "forget",

@@ -235,6 +235,16 @@ class Replica(State, metaclass=ABCMeta):
         return None
 
     @classmethod
+    def responds_on_quorum(cls, options: Any) -> bool:
+        """Return whether commits, executions and responses may overtake the replica's pending writes.
+
+        If so, a commit waits for the disk only if its own handler has written before it, and never with
+        ``executes_only_chosen``. Executions, snapshots and responses wait only for the commits before them. A decision
+        must then depend on no write of an earlier handler, unless a reply to a ``send`` has shown it to be durable.
+        """
+        return False
+
+    @classmethod
     def checked_order(cls, options: Any) -> str:
         """Return the order that executions must follow: ``decides``, or "reordered log" for a log whose commands may
         overtake those that they commute with."""

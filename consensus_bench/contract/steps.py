@@ -7,7 +7,7 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from consensus_bench.contract.context import FORGET, PERSIST, Context, Effect
+from consensus_bench.contract.context import COMMIT, FORGET, INSTALL, PERSIST, REPLY, Context, Effect
 from consensus_bench.contract.replica import Replica
 from consensus_bench.contract.values import Command, Message, ReplicaId, TimerName
 
@@ -69,6 +69,14 @@ def step(replica: Replica, event: Input, clock_ns: int = 0) -> list[Effect]:
     ctx.clock_ns = clock_ns
     feed(replica, event, ctx)
     return ctx.effects
+
+
+def awaits_disk(protocol: type[Replica], tag: int, wrote: bool) -> bool:
+    """With ``Replica.responds_on_quorum``, return whether one of the ``OUTCOMES`` still waits for all earlier writes.
+
+    The later ones then wait for it. ``wrote`` says whether its handler has written before it.
+    """
+    return tag == REPLY or (wrote and tag in (COMMIT, INSTALL) and not protocol.executes_only_chosen)
 
 
 def write(disk: dict[Any, Any], record: Iterable[Effect]) -> None:

@@ -2,15 +2,18 @@
 
 As in the simulator and the model checker, sends (except the ``_unsynced`` variants), commits and responses are held
 until all earlier writes of the replica are durable. The response to a read is held only if its value could still be
-lost. Commits and executions are appended to a journal file when they are released, and the coordinator (the parent
-process) checks it for safety violations after the run.
+lost, and ``Replica.responds_on_quorum`` shortens the wait of the others. Commits and executions are appended to a
+journal file when they are released, and the coordinator (the parent process) checks it for safety violations after the
+run.
 """
 
 from __future__ import annotations
 
 import asyncio
+from bisect import insort
 from collections import deque
 from collections.abc import Callable, Sequence
+from operator import itemgetter
 from random import Random
 from typing import Any, BinaryIO, Final
 
@@ -18,7 +21,7 @@ from consensus_bench.contract import Command, Context, Key, Message, Replica, Sn
 from consensus_bench.contract import context as effects
 from consensus_bench.contract.context import Effect
 from consensus_bench.contract.replies import check_reply
-from consensus_bench.contract.steps import Deliver, Input, Timer, feed
+from consensus_bench.contract.steps import Deliver, Input, Timer, awaits_disk, feed
 from consensus_bench.live.codec import Codec
 from consensus_bench.live.frames import FrameStream
 from consensus_bench.live.timing import MAX_QUEUE_BYTES, Clock
@@ -79,6 +82,8 @@ class Driver:
         self._unsynced_bytes = 0
         self._has_unsynced = asyncio.Event()
         self._written = self._durable = 0  # record counts
+        self._responds_on_quorum = replica.responds_on_quorum(replica.options)
+        self._awaited = 0  # if so, the number of records that commits and responses wait for
         # Effects waiting for an fsync, each with the number of log records that must be durable before its release.
         self._held: deque[tuple[int, Effect]] = deque()
         self._changed: dict[Key | None, int] = {}
@@ -102,7 +107,7 @@ class Driver:
             elif tag == effects.ANSWER and unsynced_read is not None and a is unsynced_read:
                 self._respond_at_once(a, self._results.of(a.client).get(a.sequence), context.clock_ns)
             elif held := self._apply(*effect):
-                self._hold(self._written + bool(record), held)
+                self._hold(self._records_before(tag, bool(record)), held)
             elif tag == effects.READ:
                 unsynced_read = None if self._may_lose_value(a.key) else a
         context.effects.clear()
@@ -113,8 +118,17 @@ class Driver:
             self._has_unsynced.set()
         self._release()
 
+    def _records_before(self, tag: int, wrote: bool) -> int:
+        """Return the number of records that an effect waits for. ``wrote`` says whether its handler has begun one."""
+        issued = self._written + wrote
+        if not self._responds_on_quorum or tag not in effects.OUTCOMES:
+            return issued
+        if awaits_disk(type(self.replica), tag, wrote):
+            self._awaited = issued
+        return max(self._awaited, self._durable)
+
     def _hold(self, records: int, effect: Effect) -> None:
-        self._held.append((records, effect))
+        insort(self._held, (records, effect), key=itemgetter(0))
         if not self.replica.executes_only_chosen:
             tag, a, _ = effect
             if tag == effects.INSTALL:

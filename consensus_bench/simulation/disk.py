@@ -20,6 +20,7 @@ class Disk:
     __slots__ = (
         "_pending",
         "_starts_ns",
+        "awaited_ns",
         "busy_ns",
         "durable_ns",
         "fsyncs",
@@ -34,6 +35,7 @@ class Disk:
         self.keep = keep
         self.durable_ns = 0  # when the last planned fsync ends
         self._starts_ns = 0  # when it starts; writes issued before then share it
+        self.awaited_ns: int | None = None  # when the writes that commits wait for are durable, unless these are all
         self.fsyncs = 0
         self.busy_ns = 0
         self.transfer_ns = 0  # the part of busy_ns that is due to limited bandwidth

@@ -5,8 +5,8 @@ every message is a separate event, so no effect can reach the replica before its
 
 The CPU and the NIC are FIFO queues, computed arithmetically. A handler runs when its message arrives, and its output
 reaches the NIC at ``cpu_free = max(cpu_free, now) + cost``. A *synced* message (``send`` or ``broadcast``) also waits
-until all earlier writes of its sender are durable; an *unsynced* one does not. tests/simulation/test_reference_model.py
-compares this arithmetic with a model that uses explicit SimPy resources.
+until all earlier writes of its sender are durable, and is transmitted only then; an *unsynced* one may overtake it.
+tests/simulation/test_reference_model.py compares this arithmetic with a model that uses explicit SimPy resources.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from consensus_bench.simulation.contents import commands_in, conflicts, dependen
 from consensus_bench.simulation.durable_verifier import DurableVerifier
 from consensus_bench.simulation.events import Delivery, Reply, Response
 from consensus_bench.simulation.hardware import Hardware, LocalClock, ps_per_byte
-from consensus_bench.simulation.network import Link
+from consensus_bench.simulation.network import Link, Transmitter
 from consensus_bench.simulation.read_results import ReadResults
 from consensus_bench.simulation.routes import KnownLeader, Relayed, relayed_bytes
 from consensus_bench.simulation.send_queues import UNACKNOWLEDGED_BYTES, SendQueues
@@ -60,8 +60,9 @@ class Counters(NamedTuple):
 class SimulatorContext(Context):
     """The simulator's ``Context``, which applies each effect of a replica immediately.
 
-    Times are in nanoseconds. ``_now`` is the time of the current input. The CPU is idle from ``cpu_free`` and the NIC
-    from ``_nic_free``; all writes are on disk at ``_durable``. ``message_ns`` is the total CPU time spent on messages,
+    Times are in nanoseconds. ``_now`` is the time of the current input. The CPU is idle from ``cpu_free``, and the NIC
+    would be from ``_nic_free`` if no message waited for the disk. All writes are on disk at ``_durable``, and those
+    that commits and responses wait for at ``_awaited``. ``message_ns`` is the total CPU time spent on messages,
     and ``execution_ns`` the total spent on executing commands and processing their dependencies. ``clock`` is the
     replica's local clock, if faults can skew it.
 
@@ -75,6 +76,7 @@ class SimulatorContext(Context):
         "_applied_commit_ns",
         "_applied_ns",
         "_applied_result",
+        "_awaited",
         "_backlog_ns",
         "_batch_input",
         "_batch_ns",
@@ -113,6 +115,7 @@ class SimulatorContext(Context):
         "_links",
         "_logged",
         "_me",
+        "_nic",
         "_nic_free",
         "_noops",
         "_now",
@@ -127,6 +130,7 @@ class SimulatorContext(Context):
         "_request_ns",
         "_request_types",
         "_reserved",
+        "_responds_on_quorum",
         "_response_links",
         "_results",
         "_send_ns",
@@ -222,6 +226,7 @@ class SimulatorContext(Context):
 
         self._store: dict[Any, int] = {}
         self._executes_only_chosen: bool = world.protocol.executes_only_chosen
+        self._responds_on_quorum: bool = world.protocol.responds_on_quorum(world.options)
         # By key, when its latest write takes effect. It is kept only if reads may have to wait for that.
         may_wait = not self._executes_only_chosen and getattr(world.options, "reads", "") != "log"
         self._changed_ns: dict[Any, int] | None = {} if may_wait else None
@@ -246,7 +251,9 @@ class SimulatorContext(Context):
 
     def boot(self, at_ns: int) -> None:
         """Reset the volatile state for a start or restart."""
-        self._now = self.cpu_free = self._nic_free = self._durable = at_ns
+        self._now = self.cpu_free = self._nic_free = self._durable = self._awaited = at_ns
+        self._await_writes()
+        self._nic = Transmitter()
         self.blocked_ns = 0  # until when block_on_sync holds back messages and timers
         self.resumed_ns = 0  # when the previous block ended; the timers that are due then run even if another begins
         self._frozen_ns = 0  # from when the timers stand still
@@ -330,7 +337,7 @@ class SimulatorContext(Context):
 
     def busy_until_ns(self) -> int:
         """Return when the CPU and the disk will have finished the work so far."""
-        return self._visible_ns()
+        return self.cpu_free if self.cpu_free > self._durable else self._durable
 
     def load(self) -> Load | None:
         now = self._now
@@ -515,6 +522,8 @@ class SimulatorContext(Context):
             record.append((PERSIST, key, value))
         if self._disk_ps:
             self._write_payloads(key, value)
+        if not self._responds_on_quorum:
+            self._awaited = self._durable
 
     def _write_payloads(self, key: Any, value: Any) -> None:
         """Add the disk transfer time for the payloads of the commands in ``value``.
@@ -538,8 +547,14 @@ class SimulatorContext(Context):
             self._writes[-1] = (FORGET, key, None)
 
     def _visible_ns(self) -> int:
-        """Return when the CPU reaches this point of the handler and all earlier writes are durable."""
-        return self.cpu_free if self.cpu_free > self._durable else self._durable
+        """Return when the CPU reaches this point of the handler and the earlier commits have taken effect."""
+        return self.cpu_free if self.cpu_free > self._awaited else self._awaited
+
+    def _await_writes(self) -> None:
+        """Make the following commits and responses wait for the writes so far (``awaits_disk`` in steps.py)."""
+        if self._responds_on_quorum:  # otherwise they wait for every write
+            self._awaited = self._durable
+            self._disk.awaited_ns = self._durable
 
     def may_block(self, least_ns: int) -> bool:
         """Return whether ``block_on_sync`` could begin a block now."""
@@ -550,6 +565,7 @@ class SimulatorContext(Context):
             self.resumed_ns = self.blocked_ns
             self._frozen_ns = self.cpu_free + least_ns
             self.blocked_ns = self._disk.long_sync_end(self.cpu_free, least_ns)
+            self._awaited = max(self._awaited, self.blocked_ns)
 
     def postpone(self, name: Any) -> None:
         """Set a timer that has expired during ``block_on_sync`` again, to the time that it had left."""
@@ -584,7 +600,7 @@ class SimulatorContext(Context):
                 return
 
         if to == self._me:  # delivered once earlier writes are durable
-            self._send_to_self(self._visible_ns(), message)
+            self._send_to_self(self.busy_until_ns(), message)
             return
 
         self._sent += 1
@@ -595,46 +611,46 @@ class SimulatorContext(Context):
         cpu_free = self.cpu_free + cost
         self.cpu_free = cpu_free
 
-        nic_start = cpu_free if cpu_free > self._nic_free else self._nic_free
-        leave = nic_start + size * self._ps_per_byte // 1000
-        self._nic_free = leave
+        transmit_ns = size * self._ps_per_byte // 1000
+        self._nic_free = (cpu_free if cpu_free > self._nic_free else self._nic_free) + transmit_ns
+        leave = sent_ns = self._nic.transmit(cpu_free, self._durable, transmit_ns)
 
         link = self._links[to]
         if self._link_ps:
-            leave = self._occupy(link, leave, size)
+            leave = self._occupy(link, self._nic_free, sent_ns, size)
             self.send_queues.note_queued(to, link.foreground_ns, self._now)
         link.credit -= size
         if link.credit < 0:
-            leave = max(leave, self._await_window(to, self._nic_free, 0))
-        if self._durable > leave:
-            leave = self._durable
+            leave = max(leave, sent_ns + self._window_wait_ns(to, self._nic_free, 0))
         link.synced.send(self._incarnation, leave, message, size, dependencies)
 
-    def _occupy(self, link: Link, sent_ns: int, size: int, catch_up: bool = False) -> int:
+    def _occupy(self, link: Link, nic_free: int, sent_ns: int, size: int, catch_up: bool = False) -> int:
         """Return when ``link`` has transmitted a message whose last byte leaves the NIC at ``sent_ns``.
 
-        The link can start as soon as the NIC sends the first byte.
+        The link can start as soon as the NIC sends the first byte. Its backlog excludes the wait for the disk, and so
+        counts from ``nic_free``.
         """
-        start = sent_ns - size * self._ps_per_byte // 1000
+        nic_ns = size * self._ps_per_byte // 1000
+        start = nic_free - nic_ns
         duration = size * self._link_ps // 1000
-        end = link.occupy(start, duration)
+        link.occupy(start, duration)
         if not catch_up:
             link.foreground_ns = max(link.foreground_ns, start) + duration
-        return max(sent_ns, end)
+        return max(sent_ns, link.transmitter.transmit(self._env.now, sent_ns - nic_ns, duration))
 
-    def _await_window(self, to: int, sent_ns: int, catch_up_bytes: int) -> int:
-        """Return when the TCP window to replica ``to`` has room for a message that leaves the NIC at ``sent_ns``."""
+    def _window_wait_ns(self, to: int, sent_ns: int, catch_up_bytes: int) -> int:
+        """Return how long a message that leaves the NIC at ``sent_ns`` waits for the TCP window to replica ``to``."""
         link = self._links[to]
         if self._disk.keep:  # otherwise the run has no faults
             self.send_queues.note_sent(to, link.taken_bytes(), self._now)
         if not self._window_bytes:
             link.grant(UNACKNOWLEDGED_BYTES)
-            return sent_ns
+            return 0
         rtt_ns = self._transfers.round_trip_ns(self._me, to)
         open_ns = link.await_window(sent_ns, self._window_bytes, rtt_ns, catch_up_bytes)
         if link.foreground_drained_ns() > sent_ns:
             self.send_queues.note_queued(to, link.foreground_drained_ns(), self._now)
-        return open_ns
+        return open_ns - sent_ns
 
     def broadcast(self, targets: Sequence[int], message: Any) -> None:
         self._transmit(targets, message, self._durable, True)
@@ -699,18 +715,16 @@ class SimulatorContext(Context):
             if cpu_free > nic_free:
                 nic_free = cpu_free
             nic_free += transmit_ns
-            leave = nic_free
+            leave = sent_ns = self._nic.transmit(cpu_free, durable_ns, transmit_ns)
 
             link = links[to]
             if self._link_ps:
-                leave = self._occupy(link, leave, size, catch_up)
+                leave = self._occupy(link, nic_free, sent_ns, size, catch_up)
                 self.send_queues.note_queued(to, link.foreground_ns, self._now)
             link.credit -= size
             if link.credit < 0:
                 catch_up_bytes = size if catch_up else 0
-                leave = max(leave, self._await_window(to, nic_free, catch_up_bytes))
-            if durable_ns > leave:
-                leave = durable_ns
+                leave = max(leave, sent_ns + self._window_wait_ns(to, nic_free, catch_up_bytes))
             lane = link.synced if synced else link.unsynced
             lane.send(incarnation, leave, message, size, dependencies)
 
@@ -748,8 +762,10 @@ class SimulatorContext(Context):
         self.cpu_free = max(self.cpu_free, now) + cost
         self.message_ns += cost
         self._sent_bytes += size
-        self._nic_free = sent_ns = max(self._nic_free, now) + size * self._ps_per_byte // 1000
-        return max(self.cpu_free, self._occupy(link, sent_ns, size, True) if self._link_ps else sent_ns)
+        transmit_ns = size * self._ps_per_byte // 1000
+        self._nic_free = max(self._nic_free, now) + transmit_ns
+        sent_ns = self._nic.transmit(now, now, transmit_ns)
+        return max(self.cpu_free, self._occupy(link, self._nic_free, sent_ns, size, True) if self._link_ps else sent_ns)
 
     def receive_chunk(self, now: int, size: int) -> int:
         """Queue ``size`` bytes of a snapshot at the CPU, and return when they have been processed."""
@@ -774,6 +790,8 @@ class SimulatorContext(Context):
         if command is None:
             raise TypeError("commit() needs a position and a command")
 
+        if self._writes is not None and not self._executes_only_chosen:
+            self._await_writes()
         committed = self._committed  # a stored function is faster to call through a local
         committed(self._me, position, command, decision)
         if self._is_new_leader:
@@ -787,7 +805,7 @@ class SimulatorContext(Context):
         if previous is not None and previous.client >= 0:
             self._commit_times[previous.client, previous.sequence] = self._last_commit_ns
         self._last_committed = command
-        self._last_commit_ns = self.cpu_free if self.cpu_free > self._durable else self._durable
+        self._last_commit_ns = self.cpu_free if self.cpu_free > self._awaited else self._awaited
         if decision is not None and self._conflict_ns:
             if command.client < 0:
                 self._noops.add(position)
@@ -813,7 +831,7 @@ class SimulatorContext(Context):
         executed = self._executed  # faster to call through a local
         executed(self._me, command)
 
-        visible = cpu_free if cpu_free > self._durable else self._durable
+        visible = cpu_free if cpu_free > self._awaited else self._awaited
         self._applied = command
         self._applied_ns = visible
         if command is self._last_committed:
@@ -868,6 +886,7 @@ class SimulatorContext(Context):
             self.execution_ns += self._execute_ns
             self.cpu_free += self._execute_ns
             size += self._returned_bytes(command, result)
+        self._await_writes()
         at_ns = self._visible_ns()
         self._respond(command, result, at_ns, at_ns, size, self._me, True, message)
 
@@ -881,7 +900,7 @@ class SimulatorContext(Context):
     def _relay_result(
         self, command: Command, result: int | None, committed_ns: int, executed_ns: int, size: int, synced: bool
     ) -> None:
-        """Queue a result for the replica that the client contacted. If ``synced``, it waits for this replica's disk."""
+        """Queue a result for the replica that the client contacted. If ``synced``, it waits until ``_awaited``."""
         contact = self._contacted.get((command.client, command.sequence), self._me)
         if contact != self._me:  # otherwise no replica owes a response
             relayed = self._to_relay.get(contact)
@@ -889,8 +908,8 @@ class SimulatorContext(Context):
                 relayed = self._to_relay[contact] = Relayed([], FRAME_BYTES)
             relayed.results.append((command, result, committed_ns, executed_ns, size))
             relayed.size += size - FRAME_BYTES
-            if synced:
-                self._relay_ns = self._durable
+            if synced and (self._awaited > self._now or not self._responds_on_quorum):
+                self._relay_ns = self._awaited
 
     def relay(self) -> None:
         """Send the results of the handler that has just returned, in one message to each replica that responds."""
@@ -925,22 +944,19 @@ class SimulatorContext(Context):
         synced: bool,
         reply: Any = None,
     ) -> None:
-        """Send the client a result from replica ``source``. If ``synced``, it waits for this replica's disk."""
+        """Send the client a result from replica ``source``. If ``synced``, it waits until ``_awaited``."""
         self._sent += 1
         self._sent_bytes += size
         cost = self._send_ns + size * self._byte_ps // 1000
         self.cpu_free += cost
         self.message_ns += cost
-        nic_start = self.cpu_free if self.cpu_free > self._nic_free else self._nic_free
-        self._nic_free = nic_start + size * self._ps_per_byte // 1000
+        transmit_ns = size * self._ps_per_byte // 1000
+        self._nic_free = (self.cpu_free if self.cpu_free > self._nic_free else self._nic_free) + transmit_ns
+        leave = self._nic.transmit(self.cpu_free, self._awaited if synced else 0, transmit_ns)
 
         link = self._response_links[command.client // self._sessions_per_client]
-        if synced:
-            leave = self._nic_free if self._nic_free > self._durable else self._durable
-            arrive = link.synced.arrival_ns(leave)
-        else:
-            leave = self._nic_free
-            arrive = link.unsynced.arrival_ns(leave)
+        lane = link.synced if synced else link.unsynced
+        arrive = lane.arrival_ns(leave)
 
         callback = link.callback
         sender = self._incarnation
@@ -1001,6 +1017,8 @@ class SimulatorContext(Context):
         return snapshot
 
     def install(self, snapshot: Snapshot) -> None:
+        if self._writes is not None and not self._executes_only_chosen:
+            self._await_writes()
         for result in snapshot.results:
             self._results.add(*result)
         self._verifier.installed(self._me, snapshot)

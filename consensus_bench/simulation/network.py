@@ -155,6 +155,56 @@ class Lane:
         return arrive_ns
 
 
+class Transmitter:
+    """A NIC, or a link of limited bandwidth. At any time, it transmits the oldest message that is ready.
+
+    A message that waits for the disk is not ready, and leaves a gap that later messages can use.
+    """
+
+    __slots__ = ("_free_ns", "_gaps")
+
+    def __init__(self) -> None:
+        self._free_ns = 0
+        self._gaps: list[tuple[int, int]] = []  # (start, end) of the idle times before _free_ns, in order
+
+    def transmit(self, at_ns: int, ready_ns: int, duration_ns: int) -> int:
+        """Queue a message at ``at_ns`` whose first byte may leave at ``ready_ns``. Return when its last byte leaves."""
+        start_ns = ready_ns if ready_ns > at_ns else at_ns
+        gaps = self._gaps
+        while gaps and gaps[0][1] <= at_ns:
+            del gaps[0]
+
+        if start_ns > self._free_ns:
+            if start_ns > at_ns:
+                gaps.append((self._free_ns, start_ns))
+            self._free_ns = start_ns
+        elif gaps and start_ns < gaps[-1][1]:
+            return self._fill_gaps(start_ns, duration_ns)
+        self._free_ns += duration_ns
+        return self._free_ns
+
+    def _fill_gaps(self, ready_ns: int, left_ns: int) -> int:
+        """Transmit in the gaps from ``ready_ns`` on, and the rest after all other messages."""
+        gaps = self._gaps
+        index = 0
+        while gaps[index][1] <= ready_ns:
+            index += 1
+        if gaps[index][0] < ready_ns:  # the time before stays idle
+            gaps.insert(index, (gaps[index][0], ready_ns))
+            index += 1
+
+        while index < len(gaps):
+            start_ns, end_ns = gaps[index]
+            sent_ns = max(start_ns, ready_ns) + left_ns
+            if sent_ns <= end_ns:
+                gaps[index] = (sent_ns, end_ns)
+                return sent_ns
+            left_ns = sent_ns - end_ns
+            del gaps[index]
+        self._free_ns += left_ns
+        return self._free_ns
+
+
 class TcpWindow:
     """The sliding window of a connection: a byte is in flight for one round trip, and at most a window of them are.
 
@@ -208,6 +258,7 @@ class Link:
         "free_ns",
         "impairments",
         "synced",
+        "transmitter",
         "unsynced",
         "window_ns",
     )
@@ -225,7 +276,8 @@ class Link:
         """Open a new connection, which does not queue behind the messages of the previous one."""
         self.synced = Lane(self._clock, self)
         self.unsynced = Lane(self._clock, self)
-        self.free_ns = 0
+        self.transmitter = Transmitter()
+        self.free_ns = 0  # when the link would be free if no message waited for the disk
         self.foreground_ns = 0  # when the link would be free if it carried no catch-up traffic
         self._window = TcpWindow()
         self._foreground_window = TcpWindow()  # as it would be without catch-up traffic
@@ -245,7 +297,7 @@ class Link:
         return delay_ns if self.impairments is None else delay_ns + self.impairments.extra_delay_ns()
 
     def occupy(self, at_ns: int, duration_ns: int) -> int:
-        """Queue a transmission at ``at_ns``, and return the time at which it ends."""
+        """Add a transmission to the backlog at ``at_ns``, and return when the backlog ends."""
         self.busy_ns += duration_ns
         self.free_ns = max(self.free_ns, at_ns) + duration_ns
         return self.free_ns

@@ -80,15 +80,17 @@ class Forwarder(State):
 
     __slots__ = (
         "ballot", "batch_ns", "batch_size", "bytes", "commands", "interval_ns", "leader", "max_wait_ns", "replicas",
-        "requested_ns", "saw_full", "seen_ns", "streak",
+        "requested_ns", "saw_full", "seen_ns", "streak", "synced",
     )  # fmt: skip
-    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batch_size", "max_wait_ns", "replicas")
+    constants: ClassVar[tuple[str, ...]] = ("batch_ns", "batch_size", "max_wait_ns", "replicas", "synced")
 
     def __init__(self, replicas: int, batch_size: int, batch_ns: int, max_wait_ns: int) -> None:
         self.replicas = replicas
         self.batch_size = batch_size
         self.batch_ns = batch_ns
         self.max_wait_ns = max_wait_ns
+        self.synced = False
+        """Whether forwarded requests wait for the follower's pending writes."""
         self.commands: list[Command] = []
         self.bytes = self.leader = 0
         self.ballot: Ballot = (0, 0)
@@ -148,6 +150,7 @@ class Forwarder(State):
         """Send the batch, if there is one."""
         if self.commands:
             ctx.cancel_timer("forward")
-            ctx.send_unsynced(self.leader, ForwardBatch(tuple(self.commands), self.ballot))
+            send = ctx.send if self.synced else ctx.send_unsynced
+            send(self.leader, ForwardBatch(tuple(self.commands), self.ballot))
             self.commands = []
             self.bytes = 0

@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 
 from consensus_bench.contract import Ballot, Cluster, Command, Context, Message, QuorumSizes, Snapshot, TimerName, ns
 from consensus_bench.contract.state import slots
+from consensus_bench.contract.options import option_value
 from consensus_bench.protocols.common.batching import ReadBatch
 from consensus_bench.protocols.common.health import Measure, Report
 from consensus_bench.protocols.common.peers import MAX_PENALTY_NS, PeerRanking, Probe, ProbeReply
@@ -104,6 +105,10 @@ class EPaxos(EPaxosCore):
     def closed_form_ns(cls, me: int, cluster: Cluster, options: Any) -> int | None:
         """One round trip to a fast quorum. Timestamp-ordered queueing adds a deliberate delay, and has no formula."""
         return None if options.toq else cluster.round_trip_ns(me, fast_quorum(cluster.size))
+
+    @classmethod
+    def responds_on_quorum(cls, options: Any) -> bool:
+        return bool(option_value(options, "respond_on_quorum", False))
 
     def __init__(self, me: int, cluster: Cluster, options: EPaxosOptions) -> None:
         self.peers = PeerRanking(me, cluster)

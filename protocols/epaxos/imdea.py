@@ -14,6 +14,7 @@ class _ImdeaOptions(EPaxosOptions, frozen=True, kw_only=True, forbid_unknown_fie
     rules: Literal["star", "sosp13"] = "sosp13"
     execution_order: Literal["pairwise", "published"] = "published"
     thrifty: bool = True
+    respond_on_quorum: bool = False
     waits_for: Literal["conflicts", "rows"] = "rows"
     reads: Literal["log"] = "log"
 

@@ -25,6 +25,8 @@ class EPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_field
     last_votes: bool = True
     """Wait for the votes beyond the fast quorum if that is faster than a disk write, because a unanimous decision need
     not be durable before the response. Applies only with ``rules = "star"`` and without ``thrifty``."""
+    respond_on_quorum: bool = True
+    """Respond once recovery would find the decision on disk. Otherwise, wait for all pending writes of this replica."""
     wait_for_fast_quorum: bool = False
     """Start the slow path only once the whole fast quorum has voted, as fantoch does, unless too many of its members
     are suspected or overdue. Otherwise it starts once a majority has voted and one vote differs."""

@@ -24,6 +24,7 @@ from consensus_bench.contract import (
     TimerName,
     ns,
 )
+from consensus_bench.contract.options import option_value
 from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, ReadBatch, full_batch
 from consensus_bench.protocols.common.flow_control import count_fitting
 from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
@@ -93,6 +94,10 @@ class ExtendedMultiPaxos(MultiPaxosCore):
     snapshots_type: ClassVar[type[Snapshots]] = Snapshots
     succession_type: ClassVar[type[Succession]] = Succession
     transfer_type: ClassVar[type[Transfer]] = Transfer
+
+    @classmethod
+    def responds_on_quorum(cls, options: Any) -> bool:
+        return cls.executes_only_chosen and bool(option_value(options, "respond_on_quorum", False))
 
     def __init__(self, me: int, cluster: Cluster, options: MultiPaxosOptions) -> None:
         options = options.with_lease()

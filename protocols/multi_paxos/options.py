@@ -26,6 +26,8 @@ class MultiPaxosOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_f
     """Number of acceptances needed to choose a value, including the leader's own; 0 means a majority."""
     unsafe_quorums: bool = False
     """Allow quorums that need not intersect."""
+    respond_on_quorum: bool = True
+    """Respond once a quorum has the command on disk. Otherwise, also wait for all pending writes of this replica."""
     batch_size: int = 1
     """Maximum number of commands in one batch. A value of 1 disables batching."""
     batch_ms: float = 0.0

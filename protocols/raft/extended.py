@@ -24,6 +24,7 @@ from consensus_bench.contract import (
     View,
     ns,
 )
+from consensus_bench.contract.options import option_value
 from consensus_bench.protocols.common.batching import BATCH_BYTES, ForwardBatch, Forwarder, ReadBatch, full_batch
 from consensus_bench.protocols.common.flow_control import count_fitting
 from consensus_bench.protocols.common.follower_reads import FollowerReads, ReadIndexReply, ReadIndexRequest
@@ -94,6 +95,10 @@ class ExtendedRaft(RaftCore):
     survey_type: ClassVar[type[Survey]] = Survey
     barrier_type: ClassVar[type[Barrier]] = Barrier
     succession_type: ClassVar[type[Succession]] = Succession
+
+    @classmethod
+    def responds_on_quorum(cls, options: Any) -> bool:
+        return cls.executes_only_chosen and bool(option_value(options, "respond_on_quorum", False))
 
     def __init__(self, me: int, cluster: Cluster, options: RaftOptions) -> None:
         super().__init__(me, cluster, options.of_replica(me))

@@ -11,6 +11,7 @@ from consensus_bench.protocols.raft.raft import Raft
 class _HashicorpOptions(RaftOptions, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Raft's options with the defaults of hashicorp/raft."""
 
+    respond_on_quorum: bool = False
     polled_timeouts: bool = True
     sticky_leader: bool = True
     dial_peers: bool = True

@@ -29,6 +29,9 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     check_quorum: bool = True
     """A leader steps down if a majority or its own disk has not responded for the minimum election timeout (thesis
     section 6.2). A server that has heard from a leader within that time ignores RequestVote (thesis section 4.2.3)."""
+    respond_on_quorum: bool = True
+    """Respond once a quorum has the command on disk (thesis section 10.2.1). Otherwise, also wait for all pending
+    writes of this server."""
     batch_size: int = 1
     """Maximum number of commands in one batch. A value of 1 disables batching."""
     batch_ms: float = 0.0
@@ -93,6 +96,8 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     followers may then time out."""
     sync_blocks_follower: bool = False
     """The same for a follower, whose clients then wait although a majority does not need its disk."""
+    forward_after_sync: bool = False
+    """A follower forwards a request only once its own pending writes are durable, as in etcd."""
     polled_timeouts: bool = False
     """Messages from the leader do not reset a follower's timer. Whenever it expires, the follower checks whether the
     leader has been silent for the minimum election timeout, as in hashicorp/raft."""

@@ -13,7 +13,7 @@ from consensus_bench.protocols.common.leadership import NEVER, gives_way
 from consensus_bench.protocols.common.peers import ProbeReply
 from consensus_bench.protocols.common.roles import leader_round_ns
 from consensus_bench.protocols.common.ticks import tick_ns, ticked_timeouts
-from consensus_bench.protocols.raft.core import PROBE, Appended, AppendEntries
+from consensus_bench.protocols.raft.core import PROBE, Appended, AppendEntries, Forward
 from consensus_bench.protocols.raft.elections import Elections
 from consensus_bench.protocols.raft.extended import ExtendedRaft
 from consensus_bench.protocols.raft.inflights import CommitNotice, Inflights, Noticed
@@ -53,6 +53,7 @@ class Raft(ExtendedRaft):
         self.writes_first = options.write_before_send and not options.thrifty
         self.inflights: Inflights | None = None
         """Set on a leader with the option ``max_inflight`` or ``commit_notice_ms``."""
+        self.forwarder.synced = options.forward_after_sync
         if options.one_read_batch:
             self.follower_reads = self.follower_reads_type(True, self.retry_ns)
 
@@ -180,7 +181,7 @@ class Raft(ExtendedRaft):
         else:
             ExtendedRaft._enqueue(self, ctx, command)
 
-    # --- requests: noop_first, resubmit_requests, one_read_batch ------------------------------------------------------
+    # --- requests: noop_first, forward_after_sync, resubmit_requests, one_read_batch ----------------------------------
 
     def become_leader(self, ctx: Context) -> None:
         """With ``noop_first``, handle the queued writes only after the no-op has been sent."""
@@ -194,6 +195,12 @@ class Raft(ExtendedRaft):
         writes = [command for command in self.queue if command.kind != "get"]
         self.queue = [command for command in self.queue if command.kind == "get"]
         return writes
+
+    def _forward(self, ctx: Context, leader: int, command: Command) -> None:
+        if not self.forwarder.synced:
+            ExtendedRaft._forward(self, ctx, leader, command)
+        elif not (self.batches and self.forwarder.try_batch(ctx, leader, command)):
+            ctx.send(leader, Forward(command))
 
     def _reclaim_requests(self) -> None:
         """Without ``resubmit_requests``, only the reads that bypass the log are resubmitted."""

@@ -215,5 +215,36 @@ def test_the_lease_follows_the_election_timeout_from_version_8(tmp_path, kind, r
     assert options_in(path).lease_duration_ns() == lease_ms * 1_000_000
 
 
+@pytest.mark.parametrize("saved", [False, True], ids=["handwritten", "saved"])
+@pytest.mark.parametrize(
+    ("entry", "option"),
+    [
+        *((entry, "respond_on_quorum") for entry in ("raft", "multi-paxos", "e=epaxos", "multi-paxos+groups")),
+        ("consensus_bench.checking.attacks.rules.raft:UnsafeAnyLog", "respond_on_quorum"),
+        ("consensus_bench.protocols.raft.extended:ExtendedRaft", "respond_on_quorum"),
+        *((entry, "forward_after_sync") for entry in ("raft-etcd", f"{OURS}:BorrowsOptions", f"{OURS}:Named+groups")),
+    ],
+    ids=short,
+)
+def test_the_rules_for_pending_writes_change_with_version_10(tmp_path, entry, option, saved):
+    recorded = {name: value for name, value in recorded_by_release(entry, 6).items() if name != option}
+    keys = {"defaults": {label_of(entry): recorded}} if saved else {}
+    for version in (3, 7, 8, 9):
+        assert not getattr(options_in(written(tmp_path, entry, version, **keys)), option)
+    assert getattr(options_in(written(tmp_path, entry, 10)), option)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_every_kind_of_file_keeps_the_wait_of_responses(tmp_path, kind):
+    assert not options_in(written(tmp_path, "raft", 9, **KINDS[kind])).respond_on_quorum
+
+
+@pytest.mark.parametrize("spec", ["raft", "consensus_bench.checking.attacks.rules.raft:UnsafeAnyLog"])
+@pytest.mark.parametrize("recorded", [{}, {"respond_on_quorum": True}])
+def test_a_trace_responds_on_a_quorum_only_if_it_records_that(spec, recorded):
+    trace = msgspec.structs.replace(raft_trace(), protocol=spec, options=recorded)
+    assert rerun(trace, find_protocol(spec)).trace.options["respond_on_quorum"] == bool(recorded)
+
+
 def test_a_study_of_read_modes_keeps_the_former_lease(tmp_path):
     assert options_in(written(tmp_path, "multi-paxos", 7, vary={"multi-paxos.reads": ["lease"]})).lease_ms == 1000

@@ -12,7 +12,10 @@ from consensus_bench.simulation.durable_verifier import DurableVerifier
 def test_a_response_may_come_from_the_snapshot_of_an_idle_peer(decides, position):
     clock = SimpleNamespace(now=0)
     verifier = DurableVerifier(2, decides, clock, crashes=True)
-    verifier.disks = {0: SimpleNamespace(durable_ns=5), 1: SimpleNamespace(durable_ns=20)}
+    verifier.disks = {
+        0: SimpleNamespace(durable_ns=5, awaited_ns=None),
+        1: SimpleNamespace(durable_ns=20, awaited_ns=None),
+    }
     covered, other = Command(0, 1, "put", "x", 1), Command(0, 2, "put", "x", 2)
     snapshot = Snapshot(0, (("x", 1),))
     verifier.committed(0, position, covered)
@@ -36,7 +39,7 @@ def test_a_response_does_not_scan_all_that_a_stalled_disk_defers():
             return False
 
     verifier = DurableVerifier(1, "graph", SimpleNamespace(now=0), crashes=True)
-    verifier.disks = {0: SimpleNamespace(durable_ns=10**12)}
+    verifier.disks = {0: SimpleNamespace(durable_ns=10**12, awaited_ns=None)}
     latest = Command(0, 1, "put", "x", 1)
     for command in (Counted(), Counted(), latest):
         verifier.executed(0, command)

@@ -5,6 +5,7 @@ acknowledge it. The reference shares only the arrival times and the message size
 """
 
 from collections import Counter
+from itertools import count
 
 import pytest
 import simpy
@@ -53,7 +54,8 @@ class Server:
 
     def __init__(self, env, profile):
         self.env, self.profile = env, profile
-        self.cpu, self.nic, self.log = simpy.Resource(env), simpy.Resource(env), simpy.Store(env)
+        self.cpu, self.nic, self.log = simpy.Resource(env), simpy.PreemptiveResource(env), simpy.Store(env)
+        self.numbers = count()
         self.last_write = None
         env.process(self.flush())
 
@@ -70,10 +72,20 @@ class Server:
         self.last_write = self.env.event()
         self.log.put(self.last_write)
 
-    def transmit(self, size):
-        with self.nic.request() as turn:
-            yield turn
-            yield self.env.timeout(round(size * 8000 / self.profile.bandwidth_mbps))
+    def transmit(self, size, after=None):
+        """The first byte waits for the write ``after``. Of the messages that are ready, the oldest has the NIC."""
+        number = next(self.numbers)
+        if after is not None:
+            yield after
+        left = round(size * 8000 / self.profile.bandwidth_mbps)
+        while left:
+            with self.nic.request(priority=number) as turn:
+                try:
+                    yield turn
+                    yield self.env.timeout(left)
+                    left = 0
+                except simpy.Interrupt as interrupt:
+                    left -= self.env.now - interrupt.cause.usage_since
 
 
 def reference_latencies(profile, arrivals):
@@ -100,7 +112,7 @@ def reference_latencies(profile, arrivals):
             yield env.timeout(receive)
             backup.write()
             yield env.timeout(send)
-        yield backup.last_write & env.process(backup.transmit(MESSAGE_BYTES))
+        yield from backup.transmit(MESSAGE_BYTES, after=backup.last_write)
         yield env.timeout(one_way)
         with primary.cpu.request() as turn:
             yield turn
@@ -109,7 +121,7 @@ def reference_latencies(profile, arrivals):
             if acks[arrival] < 2:
                 return
             yield env.timeout(execute + send)
-        yield primary.last_write & env.process(primary.transmit(RESPONSE_BYTES))
+        yield from primary.transmit(RESPONSE_BYTES, after=primary.last_write)
         latencies[arrival] = env.now - arrival
 
     for arrival in arrivals:

@@ -9,7 +9,8 @@ Why its reductions are sound:
   writes in which the deliveries after h were lost.
 - *Disk stalls matter only for messages that do not wait for the disk* (``send_unsynced``, and sends before a handler's
   first write). If a protocol has such messages, any replica's disk may stall: it persists nothing more, and only those
-  messages leave. A stall ends in a crash, which counts against ``--crashes`` when the stall begins.
+  messages leave. A stall ends in a crash, which counts against ``--crashes`` when the stall begins. The same holds
+  for the commits and responses that ``Replica.responds_on_quorum`` lets overtake pending writes.
 - *Crash and restart are one step*, because a stopped replica is indistinguishable from one that receives no messages.
 - *Self-addressed messages arrive immediately.* This omits executions in which another message overtakes them, and is
   the only inexact reduction. ``--own-messages network`` includes those executions.

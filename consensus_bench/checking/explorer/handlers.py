@@ -7,6 +7,7 @@ A handler and its writes form one atomic step, because a message that waits for 
 delayed by the network. Messages that do not wait (``send_unsynced``, or sends before the handler's first write) can
 leave even though the write is lost. ``LAGGING`` models this as a disk that stalls until the replica crashes. In that
 mode all writes are lost, and after the first of them only ``send_unsynced`` messages leave the replica.
+With ``Replica.responds_on_quorum``, commits and responses continue too, until one of them waits for the disk.
 The package's docstring explains why this is sound.
 """
 
@@ -43,6 +44,7 @@ from consensus_bench.contract.context import (
     FORGET,
     INSTALL,
     NOTE,
+    OUTCOMES,
     PERSIST,
     READ_LOCAL,
     REPLY,
@@ -53,7 +55,7 @@ from consensus_bench.contract.context import (
 )
 from consensus_bench.contract.replies import check_reply
 from consensus_bench.contract.state import freeze
-from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer, feed, write
+from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer, awaits_disk, feed, write
 from consensus_bench.verification.local_reads import check_permitted, selects_local_reads
 from consensus_bench.verification.online import VALIDITY
 
@@ -72,7 +74,7 @@ class LocalState:
     of the current process) and ``restarts`` are tracked only if they can affect the protocol's behaviour.
     """
 
-    __slots__ = ("broken", "disk", "incarnation", "mode", "replica", "restarts", "timers")
+    __slots__ = ("broken", "disk", "held", "incarnation", "mode", "replica", "restarts", "timers")
 
     def __init__(
         self,
@@ -89,6 +91,8 @@ class LocalState:
         self.mode = mode
         self.incarnation = incarnation
         self.restarts = restarts
+        self.held = False
+        """With ``Replica.responds_on_quorum``, whether a commit waits for a write that will never be durable."""
         self.broken: tuple[str, str] | None = None
 
 
@@ -162,8 +166,9 @@ class Handlers:
         """The number of distinct steps executed."""
         self.beyond = 0
         """The number of distinct steps pruned because they sent a message with a round or term above the bound."""
-        self.uses_unsynced = False
-        """Whether any step has sent a message that does not wait for earlier writes to become durable."""
+        self._responds_on_quorum = protocol.responds_on_quorum(options)
+        self.uses_unsynced = self._responds_on_quorum
+        """Whether responses, or a message that some step has sent, do not wait for earlier writes to become durable."""
         self._options = options
         self.checked_order = protocol.checked_order(options)
         self._reads_locally = selects_local_reads(options)
@@ -222,6 +227,7 @@ class Handlers:
         assert before.replica is not None, "a broken replica takes no step"
         replica = before.replica.clone()
         local = LocalState(replica, dict(before.disk), before.timers, mode, before.incarnation, before.restarts)
+        local.held = before.held
         run = _StepEffects(local, before.mode == LAGGING)
         self._context.incarnation = before.restarts
         try:
@@ -269,6 +275,7 @@ class Handlers:
         self._context.effects[:] = []
         self._context.wrote = False
         lagging = run.local.mode == LAGGING
+        wrote = False  # in this handler, whereas ``run`` spans several
         for tag, a, b in effects:
             if tag in (SEND, SEND_UNSYNCED):
                 self._send(run, me, (a,), b, tag == SEND_UNSYNCED)
@@ -279,7 +286,7 @@ class Handlers:
             elif tag == CANCEL_TIMER:
                 run.local.timers -= {a}
             elif tag in (PERSIST, FORGET):
-                run.wrote = True
+                run.wrote = wrote = True
                 run.blocked = lagging
                 if not lagging:
                     write(run.local.disk, [(tag, a, b)])
@@ -291,6 +298,10 @@ class Handlers:
             elif tag == REPLY and not run.blocked:
                 check_reply(self.protocol, b[0])
                 run.events.append((tag, a, b))
+            elif self._responds_on_quorum and tag in OUTCOMES:
+                run.local.held |= run.blocked and awaits_disk(self.protocol, tag, wrote)
+                if not run.local.held:
+                    self._become_visible(run, me, (tag, a, b))
             elif not run.blocked:
                 self._become_visible(run, me, (tag, a, b))
 
@@ -304,7 +315,7 @@ class Handlers:
                     f"{self.protocol.name} takes a snapshot with snapshot_every = 0: set that option above 0"
                 )
             a = self.snapshots.take(local.incarnation, a)
-            self._send(run, me, (me,), a, unsynced=False)
+            self._send(run, me, (me,), a, unsynced=self._responds_on_quorum)
         elif tag == INSTALL:
             covered = self.snapshots.covered(a)
             if covered is None:
@@ -341,7 +352,8 @@ class Handlers:
             key: Hashable = ("broken", local.broken)
             local.replica = None
         else:
-            key = (local.replica.key(), freeze(local.disk), local.timers, local.mode, local.incarnation, local.restarts)
+            stall = (local.mode, local.held)
+            key = (local.replica.key(), freeze(local.disk), local.timers, stall, local.incarnation, local.restarts)
         number = self._local_numbers.get(key)
         if number is None:
             number = self._local_numbers[key] = len(self.local_states)

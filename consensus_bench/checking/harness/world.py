@@ -14,14 +14,16 @@ effects to the verifier:
 A *record* holds the writes of one handler call. A send, commit or response waits until all earlier writes of its
 replica are durable, whichever handler issued them (the *disk barrier*; see ``contract.context``). Only unsynced sends,
 local reads and reads of a value that cannot be lost bypass the barrier. Executions wait in the same queue, so their
-results appear in order.
+results appear in order. With ``Replica.responds_on_quorum``, commits, executions and responses have a lower barrier.
 """
 
 from __future__ import annotations
 
+from bisect import insort
 from collections import deque
 from collections.abc import Callable
 from functools import partial
+from operator import itemgetter
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.checking import require_sources
@@ -53,6 +55,7 @@ from consensus_bench.contract.context import (
     EXECUTE,
     INSTALL,
     NOTE,
+    OUTCOMES,
     PERSIST,
     READ,
     READ_LOCAL,
@@ -65,7 +68,7 @@ from consensus_bench.contract.context import (
 from consensus_bench.contract.registry import replicas_in
 from consensus_bench.contract.replica import checked_view
 from consensus_bench.contract.replies import check_reply, speculate
-from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer, write
+from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Start, Timer, awaits_disk, write
 from consensus_bench.contract.storage import Lost
 from consensus_bench.verification import Verifier
 from consensus_bench.verification.local_reads import LocalReads, check_permitted, selects_local_reads
@@ -84,7 +87,9 @@ REPAIRED: Final = "repaired"
 class LaggingServer(Server):
     """A server whose writes stay pending until the driver syncs them or a crash discards them."""
 
-    __slots__ = ("damaged", "disk_view", "executed", "issued", "lags", "pending", "timers", "view", "waiting")
+    __slots__ = (
+        "awaited", "damaged", "disk_view", "executed", "issued", "lags", "pending", "timers", "view", "waiting",
+    )  # fmt: skip
 
     def __init__(self) -> None:
         super().__init__()
@@ -96,6 +101,8 @@ class LaggingServer(Server):
         """Records issued and not durable, oldest first."""
         self.issued = 0
         """The total number of records issued; ``issued - len(pending)`` of them are durable or lost."""
+        self.awaited = 0
+        """With ``Replica.responds_on_quorum``, the number of records that commits and responses wait for."""
         self.waiting: deque[tuple[int, Effect]] = deque()
         """Effects that wait for the disk, each with the number of records that must be durable first."""
         self.timers: dict[TimerName, int] = {}
@@ -127,7 +134,7 @@ class World:
     __slots__ = (
         "accepted", "answered", "clock", "cluster", "context", "delivered", "delivering", "draw", "in_flight",
         "local_reads", "looked_up", "now_ns", "observer", "options", "protocol", "read_locally", "replied", "replies",
-        "servers", "summary", "verifier", "voters",
+        "responds_on_quorum", "servers", "summary", "verifier", "voters",
     )  # fmt: skip
 
     def __init__(
@@ -143,6 +150,7 @@ class World:
         require_sources()
         self.protocol = protocol
         self.options = options
+        self.responds_on_quorum = protocol.responds_on_quorum(options)
         self.cluster = cluster
         self.draw = draw
         self.answered = answered
@@ -373,15 +381,29 @@ class World:
         finally:  # observers also see a step that raises
             if self.observer is not None:
                 self.observer.stepped(me, kind(*given), context.clock_ns, effects)
+
+        if effects:  # to save time, do not check the many steps without effects, which rarely change state
+            self._apply_effects(me, server, effects)
+            assert server.replica is not None
+            server.replica.check()
+
+    def _apply_effects(self, me: ReplicaId, server: LaggingServer, effects: list[Effect]) -> None:
         observer = self.observer
-        barrier = server.issued
+        barrier = issued_before = server.issued
         durable = barrier - len(server.pending)
-        if context.wrote and server.lags:
+        if self.context.wrote and server.lags:
             server.pending.append([effect for effect in effects if PERSIST <= effect[0] < SET_TIMER])
             server.issued += 1
+
         unsynced_read = None
         for effect in effects:
             tag, a, b = effect
+            needed = barrier
+            if self.responds_on_quorum and tag in OUTCOMES:
+                if awaits_disk(self.protocol, tag, barrier > issued_before):
+                    server.awaited = barrier
+                needed = server.awaited
+
             if tag == SEND_UNSYNCED:
                 self.in_flight.append((me, a, b))
             elif tag == BROADCAST_UNSYNCED:
@@ -408,15 +430,13 @@ class World:
                     server.disk_view = None
             elif tag == READ_LOCAL:
                 self._read_local(me, a, server.store.get(a.key))
-            elif tag == READ and barrier > durable and self._read_unsynced(me, server, a):
+            elif tag == READ and needed > durable and self._read_unsynced(me, server, a):
                 unsynced_read = a
-            elif barrier > durable and not (tag == ANSWER and a is unsynced_read):
-                server.waiting.append((barrier, (tag, tuple(a), b) if tag == BROADCAST else effect))
+            elif needed > durable and not (tag == ANSWER and a is unsynced_read):
+                held = (tag, tuple(a), b) if tag == BROADCAST else effect
+                insort(server.waiting, (needed, held), key=itemgetter(0))
             else:
                 self._release(me, server, effect)
-        if effects:  # to save time, do not check the many steps without effects, which rarely change state
-            assert server.replica is not None
-            server.replica.check()
 
     def _read_unsynced(self, me: ReplicaId, server: LaggingServer, read: Command) -> bool:
         """Serve ``read`` ahead of the waiting effects, and return True, unless its value may depend on the disk."""

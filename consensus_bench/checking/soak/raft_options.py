@@ -54,5 +54,5 @@ def _drawn(random: Random, timing: Timing) -> dict[str, Any]:
         "max_inflight": random.choice((0, 2, 512)),
         "max_append_entries": random.choice((0, 16, 64)),
         "commit_notice_ms": random.choice((0.0, timing.heartbeat_ms)),
-        **{name: random.random() < 0.5 for name in (*_ETCD_SWITCHES, *_LEADER_CHANGES)},
+        **{name: random.random() < 0.5 for name in (*_ETCD_SWITCHES, *_LEADER_CHANGES, "forward_after_sync")},
     }

@@ -60,6 +60,8 @@ MAX_REPLICAS: Final = 9
 MEMBERS_CHANGED: Final = "change-members ends"
 _LOCAL_READS: Final = 0.15
 """The fraction of scenarios with local reads. It is small because the linearizability check leaves them out."""
+_OTHER_RESPONSE_RULE: Final = 0.25
+"""The fraction of scenarios in which ``respond_on_quorum`` does not have the protocol's default."""
 MAX_OPERATIONS: Final = 600
 """The approximate limit on the operations of a closed-loop run. The clients' think time is chosen to meet it."""
 _BLOCK: Final = 100
@@ -126,6 +128,7 @@ def draw(protocol: str, seed: int, fixed: Fixed = NOTHING_FIXED) -> Scenario:
     duration = round(START_S + timing.faults_s + timing.calm_s, 3)
     drawn, variant = _history(found, fixed.replicas, (seed - 1) // _BLOCK).choice(seed)
     drawn = drawn | draw_raft_options(found, seed, timing) | draw_timeouts(found, seed, len(sites), timing.timeout_ms)
+    drawn |= _response_rule(found, seed)
     options = _with_fixed(drawn, fixed.parsed(found).options, len(sites))
     needs_other_size = fixed.replicas is None and not accepts(found, options, len(sites))
     if needs_other_size and (sizes := valid_sizes(found, seed, fixed.options, REPLICAS)):
@@ -166,8 +169,17 @@ def draw_options(protocol: type[Replica], seed: int, size: int, settings: dict[s
     timing = _deployment(seed, size)[3]
     drawn = _options(protocol, plain_stream(seed, "soak", "options"), size, timing)
     drawn |= draw_raft_options(protocol, seed, timing) | draw_timeouts(protocol, seed, size, timing.timeout_ms)
-    drawn |= _roles(protocol, plain_stream(seed, "soak", "roles"), size)
+    drawn |= _roles(protocol, plain_stream(seed, "soak", "roles"), size) | _response_rule(protocol, seed)
     return _with_fixed(drawn, Fixed(size, settings).parsed(protocol).options, size)
+
+
+def _response_rule(protocol: type[Replica], seed: int) -> dict[str, Any]:
+    """Draw the option ``respond_on_quorum``, if ``protocol`` has it."""
+    if not accepted_options(protocol.options_type, {"respond_on_quorum": True}):
+        return {}
+    is_default = plain_stream(seed, "soak", "responses").random() >= _OTHER_RESPONSE_RULE
+    default = protocol.responds_on_quorum(protocol.options_type())
+    return {"respond_on_quorum": default if is_default else not default}
 
 
 def valid_sizes(protocol: type[Replica], seed: int, settings: dict[str, Any], sizes: Sequence[int]) -> list[int]:

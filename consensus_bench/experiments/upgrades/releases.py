@@ -24,23 +24,32 @@ SECOND: Final = "7157d31"
 
 FORMER_LEASE: Final = {"lease_ms": 1000.0}
 """Up to scenario version 7, the lease of Multi-Paxos did not follow the election timeout."""
-_EARLY_PAXOS: Final = {"fast_retransmit": False, "window": 10_000, **FORMER_LEASE}
+_WAITING: Final = {"respond_on_quorum": False}
+"""Up to scenario version 9, a response waited for all pending writes of its replica."""
+_EARLY_PAXOS: Final = {"fast_retransmit": False, "window": 10_000, **FORMER_LEASE, **_WAITING}
+_EARLY_RAFT: Final = {"window": 10_000, **_WAITING}
 
 FORMER_DEFAULTS: Final[dict[str, OptionTables]] = {
     FIRST: {
         "multi-paxos": {"pre_vote": False, "check_quorum": False, **_EARLY_PAXOS},
-        "raft": {"window": 10_000},
-        "epaxos": {"execution_order": "published", "last_votes": False},
+        "raft": _EARLY_RAFT,
+        "epaxos": {"execution_order": "published", "last_votes": False, **_WAITING},
     },
-    SECOND: {"multi-paxos": _EARLY_PAXOS, "raft": {"window": 10_000}},
+    SECOND: {"multi-paxos": _EARLY_PAXOS, "raft": _EARLY_RAFT, "epaxos": _WAITING},
 }
 """For each release, the option values that restore its behaviour."""
 
 _ETCD_SINCE_4: Final = ("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks")
 _ETCD_SINCE_6: Final = ("timeout_per_term", "sync_blocks_leader", "sync_blocks_follower")
 _ETCD_SINCE_8: Final = ("election_on_removal", "transfer_drops_writes")
+_ETCD_SINCE_10: Final = ("forward_after_sync",)
+_IN_VERSIONS_8_AND_9: Final[OptionTables] = {
+    "raft-etcd": dict.fromkeys(_ETCD_SINCE_10, False),
+    **dict.fromkeys(("raft", "multi-paxos", "epaxos"), _WAITING),
+}
 BEFORE_ADDED_OPTIONS: Final[OptionTables] = {
-    "raft-etcd": dict.fromkeys((*_ETCD_SINCE_4, *_ETCD_SINCE_6, *_ETCD_SINCE_8), False),
+    **_IN_VERSIONS_8_AND_9,
+    "raft-etcd": dict.fromkeys((*_ETCD_SINCE_4, *_ETCD_SINCE_6, *_ETCD_SINCE_8, *_ETCD_SINCE_10), False),
     "raft-hashicorp": {"election_on_removal": False},
 }
 """Options that were added, and enabled by default, after files began to record all options. A record that lacks one of
@@ -50,7 +59,10 @@ IN_VERSIONS_4_AND_5: Final[OptionTables] = {
     "raft-etcd": {**BEFORE_ADDED_OPTIONS["raft-etcd"], **dict.fromkeys(_ETCD_SINCE_4, True)},
 }
 """The values of those options in a scenario of version 4 or 5 that records no defaults."""
-_IN_VERSIONS_6_AND_7: Final[OptionTables] = {**BEFORE_ADDED_OPTIONS, "raft-etcd": dict.fromkeys(_ETCD_SINCE_8, False)}
+_IN_VERSIONS_6_AND_7: Final[OptionTables] = {
+    **BEFORE_ADDED_OPTIONS,
+    "raft-etcd": dict.fromkeys((*_ETCD_SINCE_8, *_ETCD_SINCE_10), False),
+}
 _OPTION_OF_RAFT: Final = "resubmit_requests"
 """Only Raft and the protocols derived from it have this option, in every release that has ``raft-etcd``."""
 
@@ -65,14 +77,16 @@ _FORMER_PROFILES: Final = {
 
 
 def implied_defaults(version: int) -> OptionTables:
-    """Return the former defaults that a scenario of ``version``, 7 at most, has unless it records its own."""
+    """Return the former defaults that a scenario of ``version``, 9 at most, has unless it records its own."""
+    if version >= 8:
+        return _IN_VERSIONS_8_AND_9
     if version <= 3:
         presets = BEFORE_ADDED_OPTIONS
     elif version <= 5:
         presets = IN_VERSIONS_4_AND_5
     else:
         presets = _IN_VERSIONS_6_AND_7
-    return {**presets, "multi-paxos": FORMER_LEASE}
+    return {**presets, "multi-paxos": {**presets["multi-paxos"], **FORMER_LEASE}}
 
 
 def is_needless_lease(name: str, values: Mapping[str, Any]) -> bool:
@@ -109,21 +123,20 @@ def _has_null(value: Any) -> bool:
 
 
 def inherited(protocol: type[Replica], tables: OptionTables) -> dict[str, Any]:
-    """Return the option values that ``tables`` lists for ``protocol`` or, failing that, for its nearest ancestor.
+    """Return the option values that ``tables`` lists for ``protocol`` and its ancestors. The nearest prevails.
 
     An option is omitted if ``protocol`` does not have it, or has a different default for it than that ancestor.
     """
     defaults = default_values(protocol)
     known = protocol.options_type.__struct_fields__
+    found: dict[str, Any] = {}
     for name, ancestor in _ancestors(protocol):
         if name in tables:
             its_defaults = default_values(ancestor)
-            return {
-                option: value
-                for option, value in tables[name].items()
-                if option in known and defaults.get(option) == its_defaults.get(option)
-            }
-    return {}
+            for option, value in tables[name].items():
+                if option in known and defaults.get(option) == its_defaults.get(option):
+                    found.setdefault(option, value)
+    return found
 
 
 def ignored_shared_values(protocol: type[Replica]) -> Mapping[str, Any]:
@@ -150,6 +163,8 @@ def _ancestors(protocol: type[Replica]) -> Iterator[tuple[str, type[Replica]]]:
 def unrecorded_options(recorded: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the values that a saved run implies for the options that it lacks. Its class need not be imported.
 
-    All other protocols with Raft's options have these off by default, so the values hold for them too.
+    All other protocols with Raft's options have those of etcd off by default, so the values hold for them too. A
+    protocol without ``respond_on_quorum`` waits in every release.
     """
-    return BEFORE_ADDED_OPTIONS["raft-etcd"] if _OPTION_OF_RAFT in recorded else {}
+    of_raft = BEFORE_ADDED_OPTIONS["raft-etcd"] if _OPTION_OF_RAFT in recorded else {}
+    return {**_WAITING, **of_raft}

@@ -84,12 +84,12 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
     check_version(version := found.pop("version", None))
     if version is None:
         return found
-    if version <= 9:
-        found = with_topology(found, _FORMER_TOPOLOGY)
     if version <= 5 and "defaults" in found:  # a saved file
         found = with_former_duration(found)
     if version <= 7:
         found = with_former_trials(found)
+    if version <= 9:
+        found = with_topology(found, _FORMER_TOPOLOGY)
         found = _with_former_presets(found, implied_defaults(version))
     if version <= 2:
         found = _from_version_2(found)
@@ -103,7 +103,8 @@ def _with_former_presets(data: Mapping[str, Any], presets: OptionTables) -> dict
     defaults = data.get("defaults", {})
     if not isinstance(defaults, Mapping):  # it is rejected later
         return dict(data)
-    return {**data, "defaults": {**defaults, **{_PRESET + name: table for name, table in presets.items()}}}
+    implied = {_PRESET + name: table for name, table in presets.items()}
+    return {**data, "defaults": {**implied, **defaults}}  # an upgraded file may have those of its original version
 
 
 def former_presets(defaults: OptionTables) -> OptionTables:

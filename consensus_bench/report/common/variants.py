@@ -35,6 +35,7 @@ OPTIMIZATIONS: Final[dict[str, tuple[str, Callable[[Any], str]]]] = {
     "window": ("Max commands in flight", str),
     "reads": ("Reads", str),
     "phase2_quorum": ("Phase 2 quorum", lambda size: str(size or "majority")),
+    "respond_on_quorum": ("Respond once a quorum has it on disk", _switch),
     "pre_vote": ("PreVote", _switch),
     "check_quorum": ("CheckQuorum", _switch),
     "execution_order": (

@@ -26,8 +26,8 @@ NO_RESPONSE = "no response"
 class Cluster(Network):
     """Three replicas that have executed OLD. The disk of replica 0, the leader, has stalled since."""
 
-    def __init__(self, protocol, reads):
-        settings = {"check_quorum": True} if protocol is Raft else {}
+    def __init__(self, protocol, reads, **settings):
+        settings |= {"check_quorum": True} if protocol is Raft else {}
         super().__init__(protocol, 3, 0, reads=reads, **settings)
         self.values = {}
         self.world.answered = lambda _replica, command, value: self.values.__setitem__(command, value)
@@ -51,11 +51,13 @@ class Cluster(Network):
 
 
 @pytest.mark.parametrize(("protocol", "reads"), MODES)
-def test_a_chosen_value_is_read_while_the_leaders_disk_stalls(protocol, reads):
-    cluster = Cluster(protocol, reads)
+@pytest.mark.parametrize("on_quorum", [False, True])
+def test_a_chosen_value_is_read_while_the_leaders_disk_stalls(protocol, reads, on_quorum):
+    cluster = Cluster(protocol, reads, respond_on_quorum=on_quorum)
     cluster.write(NEW)
     assert [cluster.read("x", at) for at in range(3)] == [NEW.value] * 3
-    assert NEW not in cluster.values and cluster.world.servers[0].pending, "the write's response still waits"
+    assert cluster.world.servers[0].pending
+    assert (NEW in cluster.values) == on_quorum
 
 
 @pytest.mark.parametrize(("protocol", "reads"), MODES)
@@ -79,7 +81,7 @@ def test_a_value_with_only_one_durable_vote_is_not_read(protocol, reads):
     cluster = Cluster(protocol, reads)
     cluster.stalled_disks.add(2)
     cluster.write(NEW)
-    assert cluster.read("x") == OLD.value
+    assert cluster.read("x") == OLD.value and NEW not in cluster.values
     assert {tag for _, (tag, _, _) in cluster.world.servers[2].waiting} & {SEND, BROADCAST}, "its vote still waits"
 
 

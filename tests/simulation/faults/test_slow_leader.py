@@ -19,13 +19,13 @@ ONE_REGION = [[0.0, 1, 1], [1, 0, 1], [1, 1, 0]]
     ("protocol", "extra_ms"), [("raft", 40), ("multi-paxos", 40), slow("raft-etcd", 10), slow("multi-paxos", 10)]
 )
 @pytest.mark.parametrize(("clients", "fsyncs"), [(1, 1), (3, 2), (8, 2)])
-def test_a_slow_leader_disk_costs_two_fsyncs_once_requests_overlap(
+def test_waiting_for_a_slow_leader_disk_costs_two_fsyncs_once_requests_overlap(
     protocol: str, extra_ms: int, clients: int, fsyncs: int
 ) -> None:
     world = loaded(
         protocol, [f"slow-fsync:p0@0,factor=1,delay={extra_ms} ms"], geography=geography(ONE_REGION, (0,)),
         workload=Workload(clients=clients), profile=msgspec.structs.replace(find_profile("m5-large"), fsync_ms=0.3),
-        duration_s=3.0,
+        duration_s=3.0, options={"respond_on_quorum": False},
     )  # fmt: skip
     world.run()
     latency_ns = world.operations.column("answered_ns") - world.operations.column("due_ns")
