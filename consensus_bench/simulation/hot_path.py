@@ -117,6 +117,7 @@ class SimulatorContext(Context):
         "_me",
         "_nic",
         "_nic_free",
+        "_nic_slack_ns",
         "_noops",
         "_now",
         "_preloaded",
@@ -208,6 +209,7 @@ class SimulatorContext(Context):
         # CPU backlog may exceed its limit by _slack_ns = limit * (execution cost / message cost per command).
         messages_ns = max(1, world.cluster.size * (machine.receive_ns + machine.send_ns))
         self._slack_ns = min(MAX_SLACK_NS, self._backlog_ns * machine.execute_ns // messages_ns)
+        self._nic_slack_ns = min(MAX_SLACK_NS, self._slack_ns + self._response_slack_ns())
         self._request_types = {kind for kind in world.protocol.handlers if getattr(kind, "is_request", False)}
 
         self.message_ns = self.execution_ns = 0
@@ -487,12 +489,30 @@ class SimulatorContext(Context):
         delay = max(self._idle_at() - now - self._backlog_ns // 2, self._backlog_ns // 4)
         self.machine.set_timer(ADMIT, delay, delay, now)
 
+    def _response_slack_ns(self) -> int:
+        """Return the extra NIC backlog allowed for returned values: their share of the longest round trip.
+
+        They reach the NIC a round trip after their admission. A shorter queue would run empty after every pause.
+        """
+        world = self.machine.world
+        workload = world.workload
+        if not workload.preloaded:
+            return 0
+        returned = (workload.reads + workload.swaps) * workload.size
+        replicated = (world.cluster.size - 1) * (REQUEST_BYTES + (1 - workload.reads) * workload.size)
+        delays = world.settings.geography.replica_delays()
+        me = self.machine.me
+        rtt_ns = max([delays[me][peer] + delays[peer][me] for peer in range(len(delays))])
+        return round(rtt_ns * returned / (RESPONSE_BYTES + returned + replicated))
+
     def _idle_at(self) -> int:
         """Return when the CPU, network and disk queues will be empty and the admitted writes will have executed.
 
-        The first ``_slack_ns`` of the work queued at the CPU and the NIC are not counted.
+        The slack of the CPU and of the NIC is not counted.
         """
-        latest = (self.cpu_free if self.cpu_free > self._nic_free else self._nic_free) - self._slack_ns
+        cpu_free = self.cpu_free - self._slack_ns
+        nic_free = self._nic_free - self._nic_slack_ns
+        latest = cpu_free if cpu_free > nic_free else nic_free
         if self._drained > latest:
             latest = self._drained
         if self.send_queues.busy_ns > latest:
