@@ -286,6 +286,18 @@ class FaultFreeWorld(WorldState):
     def _contacted_first(self) -> set[int]:
         return {self._contacts(site)[0] for site in range(len(self.sites))}
 
+    def must_keep_up(self) -> list[int]:
+        """Return the replicas whose clients stall if they lag.
+
+        Without a leader, a replica executes its clients' commands itself. For that it needs the conflicting commands of
+        all others or, in a log, all their earlier ones.
+        """
+        needs_others = self.workload.shares_keys or self.protocol.decides == "log"
+        if self.protocol.has_leader or not needs_others:
+            return []
+        contacted = {client.contacts[client.contact] for client in self.population.clients}
+        return [me for me in sorted(contacted) if self.machines[me].alive]
+
     def _fastest_quorums(self) -> dict[int, list[int]]:
         """Return the fastest quorum of the leader or, without one, of each replica that has clients."""
         proposers = set(range(self.cluster.size)) if self.protocol.has_leader else self._contacted_first()
@@ -299,7 +311,7 @@ class FaultFreeWorld(WorldState):
     def _for_quorum(self, me: int, links: list[float], windows: list[float]) -> dict[str, float]:
         """Return ``Usage.for_quorum``, given the utilization of each link and TCP window of replica ``me``."""
         if me in self._quorums:
-            peers = [me, *self._quorums[me]]
+            peers = [me, *self._quorums[me], *self.must_keep_up()]
             return {"link": max([links[r] for r in peers]), "tcp_window": max([windows[r] for r in peers])}
         if not self._quorums or any(me in quorum for quorum in self._quorums.values()):
             return {}

@@ -117,6 +117,13 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         return ZIPF_CONSTANT if self.zipf_constant is msgspec.UNSET else self.zipf_constant
 
     @property
+    def shares_keys(self) -> bool:
+        """Whether a key that one site writes may be used at another."""
+        if self.inserts or self.keys == "latest":
+            return self.keys == "latest" and self.reads > 0
+        return self.conflict > 0 if self.keys == "conflict" else self.locality != 100
+
+    @property
     def from_trace(self) -> bool:
         """Whether the operations come from the trace file ``name``."""
         return self.keys in ("trace", "trace-mix")

@@ -87,9 +87,16 @@ class Probe(msgspec.Struct, frozen=True):
         return self.utilization / Probe(self.slowdown, replace(self.numbers, usage=usage)).utilization
 
     @property
+    def strands_clients(self) -> bool:
+        """Whether a replica falls behind whose clients wait for it. Their conflicting operations then take ever longer,
+        but may be too few to show in the backlog."""
+        return any(lag.grows for replica, lag in enumerate(self.numbers.lags) if replica in self.numbers.must_keep_up)
+
+    @property
     def saturated(self) -> bool:
-        """Whether the load exceeds capacity: the backlog grows, a resource is overloaded, or nothing completes."""
-        return self.numbers.backlog.is_unbounded or self.utilization > OVERLOADED or not self.numbers.commits
+        """Whether the load exceeds capacity: operations pile up, a resource is overloaded, or nothing completes."""
+        piles_up = self.numbers.backlog.is_unbounded or self.strands_clients
+        return piles_up or self.utilization > OVERLOADED or not self.numbers.commits
 
     @property
     def inconclusive(self) -> bool:

@@ -428,4 +428,7 @@ class Findings:
             self.results[run.key] = result
         if result is None or result.numbers is None:
             raise _NoResult
-        return Probe(slowdown, result.numbers)
+
+        stopped = _falling_behind(self.survey) if self.survey else set()  # by the fault, and not by the load
+        must_keep_up = [replica for replica in result.numbers.must_keep_up if replica not in stopped]
+        return Probe(slowdown, replace(result.numbers, must_keep_up=must_keep_up))

@@ -51,6 +51,8 @@ def predicted(probe: Probe) -> float:
     """Predict the maximum by the utilization law. Where that does not apply, return the achieved throughput."""
     if probe.numbers.backlog.is_unbounded or probe.competes_with_catch_up or not probe.served_ops:
         return probe.served_ops
+    if probe.strands_clients:  # a lagging replica is sent less, so its link may look idle
+        return probe.served_ops / max(1, probe.utilization)
     return probe.served_ops / (probe.utilization or 0.25)
 
 
@@ -109,6 +111,8 @@ def _capacity_between(below: Probe | None, above: Probe | None) -> Capacity:
     predicted_ops = predicted(below)
     if predicted_ops < above.offered_ops:  # an overloaded system may serve less than its maximum
         estimate = max(estimate, predicted_ops)
+    if above.strands_clients:  # it has served the other keys at a rate that cannot last
+        estimate = min(estimate, predicted_ops)
     sustained_ops = min(below.offered_ops, predicted_ops)
 
     resource, replica = bottleneck(above)
