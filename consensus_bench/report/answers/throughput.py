@@ -55,6 +55,13 @@ def lone_leader_verdict(decision: Decision) -> str:
     )
 
 
+def unless_followers_batch(decision: Decision) -> str:
+    """Like ``lone_leader_verdict``, for a lead that ends if the followers batch too."""
+    factor, _ = _factor(decision)
+    subject = with_verb(decision.winners, "sustains", "sustain")
+    return f"Batched, {subject} {factor} as much, unless followers batch too."
+
+
 def batching_condition(batch_sizes: Iterable[int | None]) -> str:
     """Return the ``condition`` of a verdict on searches with these sizes. Earlier releases recorded none."""
     sizes = {*batch_sizes}

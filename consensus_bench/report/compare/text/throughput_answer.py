@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from consensus_bench.report.answers.answer import Answer, names_of
 from consensus_bench.report.answers.bottlenecks import operation_name, short_causes
 from consensus_bench.report.answers.real_code import throughput_caveats
-from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict
+from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict, unless_followers_batch
 from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
 from consensus_bench.report.common.notes import Note, condition
@@ -46,14 +46,12 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
     choice = deciding_choice(run)
     stated = [decision, choice_decision(run, choice)] if choice else [decision]
     caveats = throughput_caveats(run, *stated)
-    limits: tuple[str, ...]
     if choice and not decision.winners:
         searches = searches_by_choice(run)[choice]
         cited = choice_decision(run, choice)
-        text = _conditional_verdict(run, choice, cited)
+        text = _verdict_with_exception(run, choice, cited)
         causes = _causes(run, explained_maxima(searches, run.protocols))
-        limits = (_end_of_lead(run, choice), *_doubts(run))
-        return Answer("throughput", decision, text, {"options": "best"}, causes, limits, caveats, cited)
+        return Answer("throughput", decision, text, {"options": "best"}, causes, _doubts(run), caveats, cited)
 
     cited = decision
     if decision.kind == "not ranked":
@@ -76,22 +74,28 @@ def maximum_answer(run: ComparisonFolder) -> Answer:
 
 
 def _conditional_verdict(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:
-    leaderless = {*run.recorded.leaderless} & {*decision.ranked}
-    if choice == "batched" and {*decision.winners} == leaderless:
+    if choice == "batched" and _only_leaders_lose(run, decision):
         return lone_leader_verdict(decision)
     return maximum_verdict(decision, condition=_CONDITIONS[choice])
 
 
-def _end_of_lead(run: ComparisonFolder, choice: Choice) -> str:
-    """Name the option with which the lead under ``choice`` ends, or else refer to the best options."""
+def _only_leaders_lose(run: ComparisonFolder, decision: Decision) -> bool:
+    return {*decision.winners} == {*run.recorded.leaderless} & {*decision.ranked}
+
+
+def _verdict_with_exception(run: ComparisonFolder, choice: Choice, decision: Decision) -> str:
+    """Give the lead under ``choice``, and the option with which it ends. The chart below it shows both."""
     forwarded = choice_decision(run, "forwarded")
-    when = "With the best options"
+    when = "with the best options"
     if choice == "batched" and followers_batch(run, "best") and not forwarded.winners:
-        when = "If followers batch for the leader too"
+        if _only_leaders_lose(run, decision):
+            return unless_followers_batch(decision)
+        when = "if followers batch for the leader too"
     elif choice in ("unbatched", "thrifty") and _has_no_winner(run, "forwarded"):
         is_ended_by_thrifty = choice == "unbatched" and _has_no_winner(run, "thrifty")
-        when = "With batching or thrifty quorums" if is_ended_by_thrifty else "With batching"
-    return f"{when}, no protocol clearly leads."
+        when = "with batching or thrifty quorums" if is_ended_by_thrifty else "with batching"
+    lead = _conditional_verdict(run, choice, decision).removesuffix(".")
+    return f"{lead}; {when}, no protocol clearly leads."
 
 
 def _with_thrifty(run: ComparisonFolder, decision: Decision) -> tuple[str, ...]:

@@ -27,7 +27,7 @@ from consensus_bench.report.compare.text.conclusions import answers, conclusions
 from consensus_bench.report.compare.text.findings import findings
 from consensus_bench.report.compare.text.lead_limits import LeadLimits, brackets, lead_limits, unranked_tails
 from consensus_bench.report.compare.text.rows import corrected_rows, row_table, score_rows, throughput_cell
-from consensus_bench.report.compare.text.scorecard import setup_lines
+from consensus_bench.report.compare.text.scorecard import leaderless_lines, setup_lines
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembering
 
@@ -325,6 +325,13 @@ def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
     assert len(lines) + len(["Report", "Next"]) <= 36 and max(map(len, lines)) <= 80
+    assert sum("has no leader" in line for line in lines) == 1
+
+
+@pytest.mark.parametrize(("protocols", "named"), [(["raft", "epaxos"], ["EPaxos"]), (["raft", "multi-paxos"], [])])
+def test_only_a_compared_protocol_without_a_leader_is_introduced(protocols, named, monkeypatch) -> None:
+    monkeypatch.setattr(ComparisonFolder, "protocols", protocols)
+    assert [line.split()[0] for line in leaderless_lines(load(REFERENCE))] == named
 
 
 @pytest.mark.slow

@@ -37,7 +37,7 @@ def test_the_default_states_the_lead_over_a_leader_that_batches_alone():
     assert (answer.decision.kind, answer.winners) == (DEPENDS, ())
     assert re.findall(r"[\d.]+×", answer.text) == [f"{84_878 / 46_810:.1f}×"]
     assert re.findall(r"(\d+) µs", answer.causes[0]) == ["21", "12"]
-    assert answer.exceptions[0].startswith("If followers batch")
+    assert "unless followers batch" in answer.text and not answer.exceptions
     assert rows == {
         "without batching": (),
         "batched, clients at the leader": ("epaxos",),
@@ -64,22 +64,23 @@ def test_a_user_who_batches_sees_whether_followers_do(configured, labels):
     [
         ({"tuned": 2}, "win", "EPaxos has", "", ["with batching"]),
         ({"batched": 0.55}, "tie", "Multi-Paxos, Raft and EPaxos tie", "", []),
-        ({"batched": 0.55, "thrifty": 2}, DEPENDS, "With thrifty", "With batching", ["unbatched, thrifty quorums"]),
+        ({"batched": 0.55, "thrifty": 2}, DEPENDS, "With thrifty", "with batching", ["unbatched, thrifty quorums"]),
         (
             {"batched": 0.55, "unbatched": 2},
             DEPENDS,
             "Without batching",
-            "With batching or thrifty",
+            "with batching or thrifty",
             ["without batching"],
         ),
-        ({"forwarded": 0.5}, DEPENDS, "EPaxos sustains", "With the best", ["batched, clients at the leader"]),
+        ({"forwarded": 0.5}, DEPENDS, "EPaxos sustains", "with the best", ["batched, clients at the leader"]),
     ],
 )
 def test_only_the_row_with_the_stated_lead_is_added(factors, kind, opening, ending, led_rows):
     answer, rows = answer_and_rows(scaled(**factors))
     assert answer.decision.kind == kind
-    assert answer.text.startswith(opening) and "".join(answer.exceptions).startswith(ending)
-    assert bool(answer.exceptions) == bool(ending)
+    lead, _, exception = answer.text.partition("; ")
+    assert lead.startswith(opening) and exception.startswith(ending)
+    assert bool(exception) == bool(ending) and not answer.exceptions
     assert [label for label in rows if rows[label]] == led_rows
     assert len(rows) == len({"without batching", *led_rows} - {"with batching"}) + 1
 
