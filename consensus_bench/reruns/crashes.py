@@ -223,7 +223,9 @@ def _panel(trial: Trial, no_quorum_ms: float = 0) -> Panel:
     calls = trial.calls
     elected = [call for call in trial.noting("elected") if call.at_ns <= trial.response.arrive_ns]
     recovering = descendants(calls, trial.noting("suspected"))
-    recovered = next((call for call in calls if call.committed and call in recovering), None)
+    recovered = None
+    if not trial.world.elections:  # under a leader, a suspicion starts no recovery
+        recovered = next((call for call in calls if call.committed and call in recovering), None)
 
     if recovered is not None and not elected:
         chain = ancestors(recovered, trial.fault_ns)
@@ -249,7 +251,11 @@ def _panel(trial: Trial, no_quorum_ms: float = 0) -> Panel:
     builder = PanelBuilder(trial.subject, trial.world, trial.fault_ns, path)
     panel = builder.build(shown, messages, responses)
     panel.result = f"Downtime {(trial.response.arrive_ns - trial.silent_ns) / 1e6:,.0f} ms"
-    panel.summary = _summary(trial, builder, bool(elected), recovered) + _longest_part(panel, no_quorum_ms)
+    panel.summary = _summary(trial, builder, bool(elected), recovered)
+    if no_quorum_ms:  # the path then leads through timers that expire in vain, so they are not the cause
+        panel.summary += f" No majority can serve the site for {no_quorum_ms:,.0f} ms."
+    elif elected:
+        panel.summary += _longest_part(panel, builder.ms(trial.silent_ns), builder.ms(trial.response.arrive_ns))
     return panel
 
 
@@ -262,19 +268,17 @@ def _summary(trial: Trial, builder: PanelBuilder, has_election: bool, recovered:
 
     if recovered is not None and not has_election:
         summary += f" Recovery commits the first unfinished command after {builder.ms(recovered.at_ns):,.0f} ms."
-    elif not has_election:
-        summary += " No replica starts an election or a recovery."
     return summary
 
 
-def _longest_part(panel: Panel, no_quorum_ms: float) -> str:
-    """Without a quorum, the path leads through timers that expire in vain, so they are not the cause."""
-    if no_quorum_ms:
-        return f" No majority can serve the site for {no_quorum_ms:,.0f} ms."
+def _longest_part(panel: Panel, silent_ms: float, response_ms: float) -> str:
+    """Name the longest leg of the path if it is a part of the gap. The path may begin long before that."""
     if not panel.path:
         return ""
     longest = max(panel.path, key=lambda leg: leg.t1 - leg.t0)
-    return f" Longest part: {longest.text}, {longest.t1 - longest.t0:,.0f} ms."
+    length_ms = longest.t1 - longest.t0
+    is_in_gap = length_ms <= response_ms - silent_ms and longest.t0 + length_ms / 2 >= silent_ms
+    return f" Longest part: {longest.text}, {length_ms:,.0f} ms." if is_in_gap else ""
 
 
 def _receivers(calls: list[Call]) -> set[Call]:

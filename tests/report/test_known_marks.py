@@ -39,12 +39,12 @@ def test_a_bottleneck_that_the_load_sweep_changes_is_corrected(comparison, earli
     assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == blocks
 
 
-def test_the_detection_does_not_exceed_the_stall_that_it_explains(comparison):
+def test_the_detection_is_the_measured_one_even_if_the_stall_began_later(comparison):
     run = load(comparison.folder)
     trial = {"protocol": "epaxos", "metric": "failover_contended_ms", "downtime_ms": 1700, "detect_ms": 1800}
     others = run.crash_trials[run.crash_trials["metric"] != trial["metric"]]
     run.crash_trials = pd.concat([others, pd.DataFrame([trial])], ignore_index=True)
-    assert "EPaxos 1.7 s" in crash_causes(run)[0]
+    assert "EPaxos 1.8 s" in crash_causes(run)[0]
 
 
 def test_a_tail_on_which_the_seeds_disagree_is_marked(tmp_path):

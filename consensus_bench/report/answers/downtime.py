@@ -16,6 +16,8 @@ from consensus_bench.report.winners.downtime import are_alike
 ON_THE_HOT_KEY: Final = "on the hot key"
 _FAR_APART: Final = 1.5
 """Medians that differ by more than this factor are not given as one range."""
+_SEVERAL_TIMEOUTS: Final = 1.1
+"""One timeout cannot explain a wait that is this many times as long."""
 
 
 def downtime_verdict(
@@ -60,14 +62,22 @@ def downtime_clauses(
     return not_recovering_clauses({name: causes[name] for name in down}) + clauses
 
 
-def timeout_clauses(decision: Decision, elections_ms: Mapping[str, float]) -> list[str]:
-    """Give the downtimes that client timeouts keep from being ranked, and the time to a new leader."""
+def timeout_clauses(
+    decision: Decision,
+    elections_ms: Mapping[str, float],
+    waits_ms: Mapping[str, float] = {},
+    timeout_ms: float = math.inf,
+) -> list[str]:
+    """Give the downtimes that client timeouts keep from being ranked, and the time to a new leader.
+
+    ``waits_ms`` are the parts of the downtimes that the timeout of ``timeout_ms`` explains.
+    """
     medians = decision.values["median"]
     waiting = [name for name in medians if decision.left_out.get(name) == "client timeout"]
     if not waiting:
         return []
     down = f"{with_verb(waiting, 'is', 'are')} down for {span_of([medians[name] for name in waiting])}"
-    clause = f"{down} because of the client timeout"
+    clause = f"{down}, {timeout_part([waits_ms[name] for name in waiting if name in waits_ms], timeout_ms)}"
 
     elected = [name for name in waiting if name in elections_ms]
     if not elected:
@@ -79,6 +89,14 @@ def timeout_clauses(decision: Decision, elections_ms: Mapping[str, float]) -> li
     if later := later_elections(decision, elections_ms):
         clause += f", and {names_of(later)} only after {span_of(later.values())}"
     return [clause]
+
+
+def timeout_part(waits_ms: Collection[float], timeout_ms: float) -> str:
+    """Say how much of a downtime the client timeout explains. Live runs and earlier releases have no ``waits_ms``."""
+    if not waits_ms:
+        return "partly because of the client timeout"
+    cause = "repeated client timeouts" if min(waits_ms) > _SEVERAL_TIMEOUTS * timeout_ms else "the client timeout"
+    return f"{span_of(waits_ms)} of it because of {cause}"
 
 
 def later_elections(decision: Decision, elections_ms: Mapping[str, float]) -> dict[str, float]:

@@ -8,12 +8,18 @@ from typing import Final
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.answer import names_of, with_verb
-from consensus_bench.report.answers.downtime import span_of
+from consensus_bench.report.answers.downtime import span_of, timeout_part
 from consensus_bench.report.common.downtime_phases import PHASES, phases_at, phases_of, trials_near
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.impact import MIN_EXTRA_GAP_MS, median_trial, outage_text, times_by_seed
 from consensus_bench.report.common.notes import condition
-from consensus_bench.report.common.trials import ended_by_timeout, has_measured_causes, lacks_quorum, usually_timed_out
+from consensus_bench.report.common.trials import (
+    ended_by_timeout,
+    has_measured_causes,
+    lacks_quorum,
+    timeout_waits_ms,
+    usually_timed_out,
+)
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.winners.downtime import decide_downtime, longer_tails
 
@@ -74,8 +80,9 @@ def timeout_tails(trials: Frame, timeout_ms: float) -> list[str]:
         is_long = (own["downtime_ms"] > median_trial(own["downtime_ms"])) & (own["retried"] > 0)
         slow = own[is_long & ended_by_timeout(own, "downtime_ms", timeout_ms)]
         if len(slow) and not usually_timed_out(own, "downtime_ms", timeout_ms):
-            down = f"{display_name(name)} down for {outage_text(median_trial(slow['downtime_ms']))}"
-            sentences.append(condition(f"In {len(slow)} of {len(own)} trials, the client timeout keeps {down}."))
+            down = f"{display_name(name)} is down for {outage_text(median_trial(slow['downtime_ms']))}"
+            part = timeout_part(timeout_waits_ms(slow).values(), timeout_ms)
+            sentences.append(condition(f"In {len(slow)} of {len(own)} trials, {down}, {part}."))
     return sentences
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from statistics import fmean
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS as MIN_EXTRA_GAP_MS
@@ -27,10 +28,13 @@ CRASHED_SITE: Final = "  clients at the crashed site"
 SURVIVING_SITES: Final = "surviving sites"
 FAULT_SITE: Final = "the fault's site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
+NEAREST: Final = "nearest_replica"
+"""The column that the trials of a link fault around one replica have."""
+_WORST_SITE: Final = "the worst-hit site"
 _P95: Final = "  p95"
 _WAIT: Final = "longest_wait_ms"
 _Row: TypeAlias = tuple[str, str, Mapping[Any, float], Callable[[float], str]]
-"""A key, a label, the values by protocol, and their format."""
+"""A key, a label, the values by protocol, and their format. A row without a label is only in ``scores``."""
 
 
 def impact_table(caption: str, trials: Frame, sites: Mapping[str, str]) -> Table:
@@ -64,6 +68,8 @@ def overview(
     protocols = [*dict.fromkeys(trials["protocol"])]
     cells = []
     for _, label, values, text in overview_rows(trials, sites, shares):
+        if not label:
+            continue
         marks = _p95_marks(trials, sites) if label == _P95 else {}
         shown = {name: marks.get(name, "") + text(value) for name, value in values.items()}
         cells.append([label, *(shown.get(name, MISSING) for name in protocols)])
@@ -78,7 +84,8 @@ def _p95_marks(trials: Frame, sites: Sequence[str]) -> dict[str, str]:
 
 
 def overview_rows(trials: Frame, sites: Sequence[str], shares: Mapping[str, float] | None) -> list[_Row]:
-    return [*_downtime_rows(trials, sites), *_other_rows(trials, {site: (shares or {}).get(site, 1) for site in sites})]
+    weights = {site: (shares or {}).get(site, 1) for site in sites}
+    return [*_downtime_rows(trials, sites), *_delayed_rows(trials, weights), *_other_rows(trials, weights)]
 
 
 def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
@@ -96,21 +103,46 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
     yield f"{key}_max_ms", "  worst trial", _quantiles(worst, measure, 1.0), outage_text
     for where, rows in others:
         medians = _quantiles(worst_per_trial(rows, measure), measure, 0.5)
-        yield f"fault_site_{key}_p50_ms", f"  at {where}, median", medians, outage_text
+        has_no_clients = "after_ops" in rows and rows["after_ops"].eq(0).all() and not any(medians.values())
+        yield f"fault_site_{key}_p50_ms", "" if has_no_clients else f"  at {where}, median", medians, outage_text
+    for where, rows in beside_worst_site(trials, sites).items():
+        medians = _quantiles(worst_per_trial(rows, measure), measure, 0.5)
+        yield f"remaining_sites_{key}_p50_ms", f"  at {where}, median", medians, outage_text
     if measure != _WAIT and _WAIT in first and first[_WAIT].notna().any():
         medians = _quantiles(worst_per_trial(first, _WAIT), _WAIT, 0.5)
         yield "longest_wait_p50_ms", f"Longest wait at {main}, median", medians, outage_text
-    if "delayed_share" in first and first["delayed_share"].notna().any():
-        shares = first.groupby("protocol")["delayed_share"].mean().dropna().to_dict()
-        yield "delayed_share", f"Delayed by over 1 s at {main}", shares, lambda share: f"{100 * share:.0f} %"
+
+
+def _delayed_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
+    where, rows = next(iter(site_groups(trials, [*shares]).items()), ("", trials[:0]))
+    if "delayed_share" not in rows or rows["delayed_share"].isna().all():
+        return
+    yield "delayed_share", "", rows.groupby("protocol")["delayed_share"].mean().dropna().to_dict(), str
+
+    if where == _WORST_SITE:
+        rows = worst_per_trial(rows, outage_measure(trials)[0])
+    means = {}
+    for name, own in split_by(rows.dropna(subset="delayed_share"), "protocol").items():
+        weights = [1 if where == _WORST_SITE else shares[site] for site in own["site"]]
+        means[name] = fmean(own["delayed_share"], weights)
+    label = f"Delayed over 1 s, {where.removeprefix('the ')}, first 0.25 s"
+    yield "delayed_ops_share", label, means, lambda share: f"{100 * share:.0f} %"
+
+
+def _whose_latency(trials: Frame, sites: Sequence[str]) -> str:
+    """Name ``sites``, whose clients survive. Some of them may have lost their replica."""
+    if {*trials["site"]} <= {*sites, "ALL"}:
+        return "at all sites"
+    return "of surviving clients" if FAULT_SITE in site_groups(trials, sites) else f"at {SURVIVING_SITES}"
 
 
 def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
-    by_protocol = split_by(trials, "protocol")
+    by_protocol = split_by(_without_partial_recoveries(trials, [*shares]), "protocol")
     if shares:
+        whose = _whose_latency(trials, [*shares])
         for kind in mixed_kinds(trials) or ("",):
             name = f"Mean {kind} latency" if kind else "Mean latency"
-            for label, when in ((f"{name} before", "before_ms"), ("  after recovery", "after_ms")):
+            for label, when in ((f"{name} before, {whose}", "before_ms"), ("  after recovery", "after_ms")):
                 means = {p: mean_over_sites(rows, prefixed(kind, when), shares) for p, rows in by_protocol.items()}
                 yield prefixed(kind, f"mean_{when}"), label, means, latency_cell
     whole = trials[trials["site"] == "ALL"]
@@ -127,6 +159,18 @@ def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
     yield "trials", "Trials", {name: rows["seed"].nunique() for name, rows in by_protocol.items()}, "{:,}".format
 
 
+def _without_partial_recoveries(trials: Frame, sites: Sequence[str]) -> Frame:
+    """Blank the latencies after a trial that ended too soon for one of ``sites``.
+
+    If each trial's fault hits another site, the mean would otherwise cover only those that it spared.
+    """
+    if "after_ops" not in trials:
+        return trials
+    is_missing = trials["after_ops"].isna() & trials["after_ms"].isna() & trials["site"].isin(sites)
+    is_partial = is_missing.groupby([trials["protocol"], trials["seed"]]).transform("any")
+    return trials.assign(**{name: trials[name].mask(is_partial) for name in trials.filter(like="after_ms").columns})
+
+
 def mean_over_sites(trials: Frame, column: str, shares: Mapping[str, float]) -> float:
     """Weight each site's mean over ``trials`` by its share. NaN if a site has no value in most trials."""
     by_site = trials[trials["site"].isin(shares)].groupby("site")[column]
@@ -140,10 +184,22 @@ def site_groups(trials: Frame, sites: Sequence[str]) -> dict[str, Frame]:
     The column ``crashed``, if there is one, marks the sites whose nearest replica had the fault.
     """
     rows = trials[trials["site"].isin(sites)]
-    groups = {"the worst-hit site": rows}
+    groups = {_WORST_SITE: rows}
     if "crashed" in rows:
         groups = {SURVIVING_SITES: rows[~rows["crashed"]], FAULT_SITE: rows[rows["crashed"]]}
     return {name: group for name, group in groups.items() if len(group)}
+
+
+def beside_worst_site(trials: Frame, sites: Sequence[str]) -> dict[str, Frame]:
+    """For a link fault around one replica, add to ``site_groups`` the sites that do not use the worst-hit site's."""
+    if NEAREST not in trials:
+        return {}
+    rows = trials[trials["site"].isin(sites)]
+    keys = ["protocol", "seed", NEAREST]
+    worst = worst_per_trial(rows, outage_measure(trials)[0])
+    others = rows[~rows.set_index(keys).index.isin(worst.set_index(keys).index)]
+    name = "the other sites" if len(others) + len(worst) == len(rows) else "other replicas' sites"
+    return {name: others} if len(others) else {}
 
 
 def outage_measure(trials: Frame) -> tuple[str, str]:

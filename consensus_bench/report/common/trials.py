@@ -88,13 +88,31 @@ def _timeout_sets_median(trials: Frame, column: str) -> bool:
     if not has_measured_causes(trials):
         return bool(trials["by_timeout"].mean() > 0.5 or trials.loc[trials[column] == median_ms, "by_timeout"].any())
 
+    usual = _usual_repeats(trials, column)
+    is_clear = _saved_ms(trials, column) >= max(_CLEAR_MS, _CLEAR_SHARE * median_ms)
+    return bool(usual["by_timeout"].mean() >= 0.5 and is_clear)
+
+
+def _usual_repeats(trials: Frame, column: str) -> Frame:
+    median_ms = median_trial(trials[column])
     repeated = trials.dropna(subset="retry_wait_ms")
     usual = repeated[repeated[column].between((1 - _NEAR) * median_ms, (1 + _NEAR) * median_ms)]
     if len(repeated) < len(trials):  # of the later trials, only unusual ones are repeated
         usual = usual.sort_index().head(MIN_RUNS)
-    waits_ms = trials["retry_wait_ms"].fillna(median_trial(usual["retry_wait_ms"]))
-    saved_ms = median_ms - median_trial(trials[column] - waits_ms)
-    return bool(usual["by_timeout"].mean() >= 0.5 and saved_ms >= max(_CLEAR_MS, _CLEAR_SHARE * median_ms))
+    return usual
+
+
+def _saved_ms(trials: Frame, column: str) -> float:
+    usual_ms = median_trial(_usual_repeats(trials, column)["retry_wait_ms"])
+    waits_ms = trials["retry_wait_ms"].fillna(usual_ms)
+    return median_trial(trials[column]) - median_trial(trials[column] - waits_ms)
+
+
+def timeout_waits_ms(trials: Frame) -> dict[str, float]:
+    """Return by how much a short client timeout lowers the median downtime of each protocol that has repeats."""
+    by_protocol = split_by(trials, "protocol")
+    repeated = [name for name, own in by_protocol.items() if measured_ms(own, "retry_wait_ms").count()]
+    return {name: _saved_ms(by_protocol[name], "downtime_ms") for name in repeated}
 
 
 def waited_for_timeout(trials: Frame, column: str) -> Series:

@@ -35,6 +35,7 @@ from consensus_bench.report.common.groups import with_several_groups
 from consensus_bench.report.common.impact import (
     FAULT_SITE,
     SURVIVING_SITES,
+    beside_worst_site,
     median_trial,
     mixed_kinds,
     of_writes,
@@ -56,6 +57,7 @@ from consensus_bench.report.common.trials import (
     lacks_quorum,
     median_elections_ms,
     ready_when_elected,
+    timeout_waits_ms,
     usually_timed_out,
     without_cut_off,
 )
@@ -188,7 +190,9 @@ def _table_of_faults(run: FailoverResults) -> Table:
     measure, name = outage_measure(run.trials)
     rows = []
     for fault in run.faults:
-        groups = [*site_groups(compared_trials(run, fault), run.surviving_sites(fault)).items()]
+        compared = compared_trials(run, fault)
+        sites = run.surviving_sites(fault)
+        groups = [*site_groups(compared, sites).items(), *beside_worst_site(compared, sites).items()]
         for number, (where, trials) in enumerate(groups if 2 * len(run.faults) <= _MOST_ROWS else groups[:1]):
             cells = quantile_cells(worst_per_trial(trials, measure), measure, 0.5)
             label = f"  at {where}" if number else f"{fault}, at {where}"
@@ -278,7 +282,7 @@ def fault_causes(run: FailoverResults, fault: str) -> list[str]:
     spread_ms = election_spread_ms(run.recorded.options.values())
     return [
         *lost_quorum,
-        *_isolation(run, fault, unexplained),
+        *(_isolation(run, fault, unexplained) or _spared_sites(run, fault)),
         *downtime_causes(without_cut_off(trials), spread_ms, event, _with_stalled_keys(run, fault)),
         *timeout_tails(trials, run.recorded.scenario.client_timeout_ms),
         *_setting_causes(run, fault),
@@ -333,6 +337,19 @@ def _isolation(run: FailoverResults, fault: str, left_out: list[str]) -> list[st
     return [f"{subject} {until}; at the surviving sites, the downtime is {under_each(times)}."]
 
 
+def _spared_sites(run: FailoverResults, fault: str) -> list[str]:
+    """Give the downtime away from the worst-hit site, if it is under half as long there for some protocol."""
+    worst_ms = _medians(run, fault)
+    for where, rows in beside_worst_site(compared_trials(run, fault), run.surviving_sites(fault)).items():
+        others = split_by(worst_per_trial(rows, "downtime_ms"), "protocol")
+        medians = {name: median_trial(others[name]["downtime_ms"]) for name in worst_ms if name in others}
+        if math.inf not in medians.values() and any(2 * ms < worst_ms[name] for name, ms in medians.items()):
+            times = under_each({name: outage_text(ms) for name, ms in medians.items()})
+            outcome = f"the downtime is {times}" if any(medians.values()) else "there is no downtime"
+            return [f"At {where}, {outcome}."]
+    return []
+
+
 def _order(run: FailoverResults, fault: str, opening: str) -> str:
     """Say in one sentence how long each protocol is down, the shortest first. Protocols that tie share a clause."""
     trials = compared_trials(run, fault)
@@ -343,7 +360,9 @@ def _order(run: FailoverResults, fault: str, opening: str) -> str:
     decision = _decision(run, fault)
     medians = decision.values["median"]
     clauses = downtime_clauses(decision, _causes(run, fault), is_wait=is_wait)
-    clauses += timeout_clauses(decision, median_elections_ms(headline_trials(run, fault)))
+    headline = _headline_downtimes(run, fault)
+    timeout_ms = run.recorded.scenario.client_timeout_ms
+    clauses += timeout_clauses(decision, median_elections_ms(headline), timeout_waits_ms(headline), timeout_ms)
     if not clauses:
         return ""
 
@@ -459,19 +478,14 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
     if FAULT_SITE not in groups or (retries_at_once and not has_measured_causes(run.trials)):
         return ""
 
-    fault_site = groups.pop(FAULT_SITE)
-    other_sites = next(iter(groups.values()), fault_site[:0])
+    fault_site = groups[FAULT_SITE]
     own = _timed_out(run, fault_site)
     if not own:
         return ""
 
-    everywhere = _timed_out(run, other_sites)
     wait = _timeout_effect(fault_site[fault_site["protocol"].isin(own)], timeout_ms)
     some = "" if len(own) == fault_site["protocol"].nunique() else f" under {names_of(own)}"
-    if everywhere == own or not len(other_sites):
-        return condition(f"All clients{some} {wait}.")
-    also = f", and under {names_of(everywhere)} so do all others" if everywhere else ""
-    return condition(f"Clients of the faulty replica{some} {wait}{also}.")
+    return condition(f"Clients of the faulty replica{some} {wait}.")
 
 
 def _timeout_effect(rows: Frame, timeout_ms: float) -> str:

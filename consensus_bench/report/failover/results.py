@@ -18,13 +18,13 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.impact import mixed_kinds, of_writes, with_downtime
+from consensus_bench.report.common.impact import NEAREST, mixed_kinds, of_writes, with_downtime
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.load import csv_table, read_table
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault, LinkFault
 from consensus_bench.simulation.faults.parsing import parse_fault, parse_faults
-from consensus_bench.simulation.faults.targets import sites_at
+from consensus_bench.simulation.faults.targets import parse_links, sites_at, size_of
 
 SITE_CRASH_PREFIX: Final = "crash-site:"
 _ROW_KEYS: Final = ["protocol", "seed", "fault", "site"]
@@ -163,10 +163,16 @@ class FailoverResults:
         """Return the ``trials`` of ``fault``. If it targets replicas, ``crashed`` marks the sites nearest to them."""
         trials = self.trials[self.trials["fault"] == fault]
         if isinstance(self.definition(fault), LinkFault | AdminCommand) and not trials["lost_replica"].eq(1).any():
-            return trials
+            return trials.assign(**{NEAREST: trials["site"].map(self._nearest)}) if self._singles_out(fault) else trials
         if trials["lost_replica"].count():
             return trials.assign(crashed=trials["lost_replica"].eq(1))
         return self._with_logged_crashes(trials, fault)
+
+    def _singles_out(self, fault: str) -> bool:
+        """Whether ``fault`` impairs links that all end at one replica."""
+        tested = self.definition(fault)
+        sides = parse_links(tested.target).sides if isinstance(tested, LinkFault) else ()
+        return len(sides) == 2 and any(size_of(side, len(self.recorded.sites)) == 1 for side in sides)
 
     def _with_logged_crashes(self, trials: Frame, fault: str) -> Frame:
         """Add ``crashed`` to the trials of a release up to 0.7.0, which did not store it."""

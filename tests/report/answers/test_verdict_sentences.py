@@ -7,7 +7,7 @@ import numpy as np
 import pytest
 
 from consensus_bench.report.answers.answer import ONE_DRAW, ONE_SEED, Answer, one_seed_note
-from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict, timeout_clauses
+from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict, timeout_clauses, timeout_part
 from consensus_bench.report.answers.latency import (
     latency_exception,
     latency_verdict,
@@ -191,7 +191,7 @@ def test_a_verdict_on_downtime_says_what_was_timed():
 
 def test_a_wait_for_the_client_timeout_comes_with_the_time_to_a_new_leader():
     both = downtime(3000, 3000, left_out=dict.fromkeys("ab", "client timeout"))
-    waits = "a and b are down for 3.0 s because of the client timeout"
+    waits = "a and b are down for 3.0 s, partly because of the client timeout"
     assert timeout_clauses(both, {}) == [waits]
     assert timeout_clauses(both, {"a": 1100}) == [f"{waits}, although a has a new leader after 1.1 s"]
     assert timeout_clauses(both, {"a": 1100, "b": 1100}) == [f"{waits}, although they have a new leader after 1.1 s"]
@@ -304,3 +304,9 @@ def test_a_leader_may_have_the_higher_tail_only_against_a_rival():
     values = {"mean": {}, "p99": {"a": 100, "b": 150, "c": 300, "d": 200}}
     decision = Decision(kind="trade-off", tiers=((*"abcd",),), leaders=leaders, values=values)
     assert latency_verdict(decision).endswith("but c may have the higher p99.")
+
+
+@pytest.mark.parametrize(("wait_ms", "is_repeated"), [(2800, False), (3100, False), (4300, True)])
+def test_a_timeout_explains_only_the_measured_wait(wait_ms, is_repeated):
+    part = timeout_part([wait_ms], 3000)
+    assert part.startswith(f"{wait_ms / 1000} s") and ("repeated" in part) == is_repeated

@@ -97,7 +97,7 @@ def test_the_data_of_a_chart_keeps_the_released_name_of_the_surviving_sites(cras
 @pytest.mark.slow
 def test_latency_weights_the_sites_by_their_shares(crashed: Path) -> None:
     by_site = pd.read_csv(crashed / "outages.csv").groupby("site")["before_ms"].mean()[SITES]
-    assert cells(crashed)["Mean latency before"] == f"{by_site @ [0.1, 0.1, 0.8]:.0f} ms"
+    assert cells(crashed)["Mean latency before, at all sites"] == f"{by_site @ [0.1, 0.1, 0.8]:.0f} ms"
 
 
 @pytest.mark.slow

@@ -102,4 +102,4 @@ def test_a_lost_majority_names_the_protocols_unless_all_usually_have_it():
 def test_a_tail_of_timeouts_has_only_long_trials_with_a_retry():
     rows = trials([1700, 1700, 1700, 5000, 6000], [0, 0, 600, 3300, 4300], retried=[1, 1, 1, 0, 1])
     [tail] = timeout_tails(rows, 3000)
-    assert "1 of 5" in tail and "Raft down for 6.0 s" in tail
+    assert "1 of 5" in tail and "Raft is down for 6.0 s, 4.3 s of it" in tail

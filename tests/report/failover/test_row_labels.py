@@ -1,0 +1,122 @@
+"""Each row of ``failover`` equals what ``latencies()`` gives for the sites that its label names."""
+
+from math import isnan, nan
+
+import pandas as pd
+import pytest
+
+import consensus_bench
+from consensus_bench.report.common.impact import NEAREST, beside_worst_site, overview_rows
+from consensus_bench.report.failover.conclusions import compared_trials, fault_answer, fault_table
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.reruns.crashes import failover_scene
+from consensus_bench.reruns.stored_run import StoredTrials
+
+SHARES = {"us-east-1": 1, "us-east-2": 1, "us-west-2": 3}
+VIRGINIA, OHIO, OREGON = SHARES
+DURATION_S = 10
+BROKEN_LINK = f"partition:{VIRGINIA}|{OREGON}@2"
+GROUPS = {
+    "crash:leader@2": {"surviving sites": [OHIO, OREGON], "fault's site": [VIRGINIA], "all sites": [*SHARES]},
+    f"crash-site:{VIRGINIA}@2": {"surviving sites": [OHIO, OREGON]},
+    BROKEN_LINK: {"worst-hit site": [OREGON], "other sites": [VIRGINIA, OHIO], "all sites": [*SHARES]},
+    f"slow-link:{OREGON}@2,delay=0.6s": {
+        "worst-hit site": [OREGON], "other sites": [VIRGINIA, OHIO], "all sites": [*SHARES],
+    },
+}  # fmt: skip
+
+
+def trial(fault, folder, protocol):
+    return consensus_bench.failover(
+        protocols=[protocol], sites=[*SHARES], client_sites=[f"{site}={share}" for site, share in SHARES.items()],
+        leader=VIRGINIA, faults=[fault], rate=100, runs=1, duration=DURATION_S, settle=0, client_timeout=2000, jobs=1,
+        out=folder,
+    )  # fmt: skip
+
+
+def mean_by_shares(rows, column):
+    means = rows.groupby("site")[column].mean()
+    return sum(SHARES[site] * mean for site, mean in means.items()) / sum(SHARES[site] for site in means.index)
+
+
+def recomputed(key, rows):
+    issued_s = rows["since_fault_s"] - rows["latency_ms"] / 1000
+    is_after = rows["since_fault_s"] >= 0
+    if "downtime" in key:  # the longest time in which a site waits, and gets no response
+        previous_s = rows.groupby("site")["since_fault_s"].shift()
+        oldest_s = issued_s[::-1].groupby(rows["site"]).cummin()
+        gap_ms = 1000 * (rows["since_fault_s"] - previous_s.clip(lower=oldest_s))[is_after].max()
+        return gap_ms if gap_ms > 100 else 0
+    if key == "longest_wait_p50_ms":
+        return rows.loc[is_after, "latency_ms"].max()
+    if key == "delayed_ops_share":
+        return mean_by_shares(rows.assign(late=rows["latency_ms"] > 1000)[issued_s.between(0, 0.25)], "late")
+    is_second_half = issued_s >= DURATION_S - rows["time_s"]
+    return mean_by_shares(rows[{"mean_before_ms": ~is_after, "mean_after_ms": is_second_half}[key]], "latency_ms")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spec", GROUPS)
+def test_each_row_counts_the_sites_of_its_label(spec, tmp_path):
+    result = trial(spec, tmp_path, "raft-etcd")
+    operations = result.latencies(weighted=True).astype({"site": str}).sort_values("since_fault_s")
+    run = FailoverResults(result.folder)
+    [fault] = run.faults
+    rows = [row for row in overview_rows(compared_trials(run, fault), run.surviving_sites(fault), SHARES) if row[1]]
+    assert fault_table(run, fault).rows == [[label, text(values["raft-etcd"])] for _, label, values, text in rows]
+
+    groups = []
+    for key, label, values, _ in rows[:-2]:  # the last two count leaders and trials
+        named = [group for group in GROUPS[spec] if group in label]
+        assert named or label.startswith(" "), label
+        groups += named
+        own = operations[operations["site"].isin(GROUPS[spec][groups[-1]])]
+        assert values["raft-etcd"] == pytest.approx(recomputed(key, own), rel=0.01), label
+    assert {*groups} == {*GROUPS[spec]}
+
+
+@pytest.mark.slow
+def test_a_broken_link_gets_only_measured_causes(tmp_path):
+    run = FailoverResults(trial(BROKEN_LINK, tmp_path, "raft").folder)
+    answer = fault_answer(run, run.faults[0])
+    saved_ms = run.failover.set_index("site").loc[OREGON, "retry_wait_ms"]
+    assert f"{saved_ms / 1000:.1f} s of it" in answer.text
+    assert answer.causes == ("At the other sites, there is no downtime.",)
+
+    [panel] = failover_scene(StoredTrials(run.folder, None), "raft", None).panels
+    assert panel.summary.startswith("No response in Oregon") and ". " not in panel.summary
+
+
+def three_sites(**columns):
+    times = {"downtime_ms": [6000, 5000, 900], "unavailable_ms": 1, "before_ms": 1, "after_ms": 1}
+    whole = {"protocol": "p", "seed": 1, "end_state": "recovered"}
+    return pd.DataFrame({"site": [*"abc"], "delayed_share": [1, 0.5, 0], **whole, **times, **columns})
+
+
+@pytest.mark.parametrize(("nearest", "others"), [("xyz", [["b", "c"]]), ("xxz", [["c"]]), ("xxx", [])])
+def test_the_other_sites_use_another_replica(nearest, others):
+    groups = beside_worst_site(three_sites(**{NEAREST: [*nearest]}), [*"abc"])
+    assert [[*rows["site"]] for rows in groups.values()] == others
+
+
+@pytest.mark.parametrize(("columns", "share"), [({}, 1), ({"crashed": False}, 0.15)])
+def test_the_delayed_share_follows_its_label_and_the_released_one_stays(columns, share):
+    rows = overview_rows(three_sites(**columns), [*"abc"], {"c": 8})
+    scores = {key: values["p"] for key, _, values, _ in rows}
+    assert (scores["delayed_ops_share"], scores["delayed_share"]) == (share, 0.5)
+
+
+def test_the_mean_afterwards_does_not_skip_the_site_that_each_trial_hits():
+    afterwards = enumerate(([nan, 3, 3], [3, nan, 3], [3, 3, nan]))
+    trials = pd.concat(
+        [three_sites(seed=seed, after_ms=ms, after_ops=ms) for seed, ms in afterwards], ignore_index=True
+    )
+    scores = {key: values["p"] for key, _, values, _ in overview_rows(trials, [*"abc"], None)}
+    assert scores["mean_before_ms"] == 1 and isnan(scores["mean_after_ms"])
+
+
+@pytest.mark.parametrize("after_ops", [0, 5])
+def test_a_site_whose_clients_failed_is_not_said_to_be_served(after_ops):
+    trials = three_sites(crashed=[True, False, False], downtime_ms=0, after_ops=[after_ops, 5, 5])
+    labels = {key: label for key, label, _, _ in overview_rows(trials, [*"abc"], None)}
+    assert bool(labels["fault_site_downtime_p50_ms"]) == bool(after_ops)
