@@ -14,7 +14,7 @@ import msgspec
 from consensus_bench.experiments.config.flag_values import check_choice, percent
 from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.metrics.intervals import Interval
-from consensus_bench.experiments.runs.saved_settings import differences
+from consensus_bench.experiments.runs.saved_settings import changed_defaults, differences
 from consensus_bench.report.common.estimates import plus_minus
 from consensus_bench.report.common.page import Section, Table, number, section_html
 from consensus_bench.report.common.style import literal_text, mark_omitted, svg, why_omitted
@@ -42,7 +42,7 @@ class DiffResult(msgspec.Struct, frozen=True):
     redefined: list[str] = []
     """The metrics that are not compared, because the two runs define them differently."""
     warnings: list[str] = []
-    """Why a protocol does not recover in one of the runs, and which faults missed it."""
+    """Why a protocol does not recover in one of the runs, which faults missed it, and which defaults changed."""
     releases: tuple[str, ...] = ()
     """The versions that wrote the two runs, before and after."""
 
@@ -59,8 +59,15 @@ class DiffResult(msgspec.Struct, frozen=True):
 
     @property
     def ok(self) -> bool:
-        """Whether there is no regression."""
-        return not self.regressions
+        """Whether anything was compared, and there is no regression."""
+        return self.exit_status == 0
+
+    @property
+    def exit_status(self) -> int:
+        """The command's exit status: 1 after a regression, 3 if no metric could be compared, and otherwise 0."""
+        if not self.changes:
+            return 3
+        return int(bool(self.regressions))
 
     @property
     def results(self) -> DataFrame:
@@ -192,4 +199,16 @@ def diff(before: str | PathLike[str], after: str | PathLike[str], *, threshold: 
     warnings = [f"{'both' if note in new else 'before'}: {note}" for note in old]
     warnings += [f"after: {note}" for note in new if note not in old]
     releases = (release_of(Path(before)), release_of(Path(after)))
+    if not found:
+        warnings.append(f"inconclusive: no metric could be compared; repeat {Path(before)} with this release")
+    elif releases[0] != releases[1]:
+        warnings += _default_warnings(Path(before), Path(after))
     return DiffResult(found, differences(Path(before), Path(after)), tolerated, redefined, warnings, releases)
+
+
+def _default_warnings(before: Path, after: Path) -> list[str]:
+    names = changed_defaults(before, after)
+    if not names:
+        return []
+    advice = f"rerun {before / 'scenario.toml'} with your change, and compare that"
+    return [f"warning: another release's defaults ({', '.join(names)}) can hide or fake a regression; {advice}"]

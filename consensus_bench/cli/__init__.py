@@ -72,7 +72,8 @@ EXIT_STATUSES = {
     "`break` if it finds the expected violation.",
     1: "A property was violated, a limit was exceeded, or `diff` found a regression.",
     2: "The input is invalid, or memory or disk space ran out. One line on standard error gives the cause.",
-    3: "A check was inconclusive (a limit, `soak`, `explore`, `liveness`, `check-history`, or a replay with --strict).",
+    3: "A check was inconclusive (a limit, `diff`, `soak`, `explore`, `liveness`, `check-history`, or a replay with "
+    "--strict).",
     4: "An internal error occurred. There is no verdict.",
     130: "The command was interrupted. Finished runs are kept; repeat the command to resume.",
 }

@@ -25,7 +25,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
     \b
     consensus-bench diff results/runs/main results/runs/branch --threshold 2%
 
-    The exit status is 1 if there is a regression.
+    The exit status is 1 if there is a regression, and 3 if no metric could be compared.
     """
     from consensus_bench.api.regressions import diff
     from consensus_bench.cli.running import plain_console
@@ -48,7 +48,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
             }
             for each in compared
         ]
-        outcome = {"ok": not regressions, "settings_that_differ": settings, "settings": values, "changes": rows}
+        outcome = {"ok": result.ok, "settings_that_differ": settings, "settings": values, "changes": rows}
         outcome |= {"releases": result.releases, "redefined": result.redefined, "warnings": result.warnings}
         click.echo(json.dumps(outcome, indent=1))
     else:
@@ -58,7 +58,7 @@ def command(before: str, after: str, threshold: str, as_json: bool) -> None:
         for table in section.tables:
             print_table(table, plain_console())
         click.echo(result)
-    raise click.exceptions.Exit(int(bool(regressions)))
+    raise click.exceptions.Exit(result.exit_status)
 
 
 def _json(value: float) -> float | str:

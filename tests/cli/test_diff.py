@@ -51,6 +51,19 @@ def before(tmp_path: Path) -> Path:
     return run_folder.write(tmp_path / "before", seeds=4)
 
 
+def test_a_diff_that_compares_nothing_is_inconclusive(tmp_path: Path) -> None:
+    """These two releases measure a search with a latency target differently."""
+    folders = [unpack(release, "throughput", tmp_path) for release in ("0.9.0", "0.10.0")]
+    for file in (folder / "manifest.json" for folder in folders):
+        manifest = json.loads(file.read_bytes())
+        manifest["scenario"]["slo"] = {"p99_ms": 300}
+        file.write_text(json.dumps(manifest))
+
+    status, output = diff(*map(str, folders), "--json")
+    data = json.loads(output)
+    assert (status, data["ok"], data["changes"], len(data["warnings"])) == (3, False, [], 1)
+
+
 def scaled(tmp_path: Path, measure: str, factors: list[float]) -> str:
     """Write a run in which Raft's ``measure`` is multiplied by one factor per seed, and return its folder."""
     folder = run_folder.write(tmp_path / "after", seeds=4)

@@ -6,7 +6,8 @@ SOURCES is an unpacked release (``git archive``). The exported interface is writ
 ``__all__`` to NAME.exports.xz, all public definitions to NAME.definitions.xz, the fields of the named tuples to
 NAME.tuples.json, the output to NAME.tar.xz, and the release's own mutants, examples, notebooks and scripts to
 NAME.programs.tar.xz. NAME.plan.msgpack belongs to the study in NAME.tar.xz. NAME.outputs.json has the columns and
-rows of the runs in outputs.py. Files that exist are kept. Never edit them.
+rows of the runs in outputs.py, and NAME.gates.tar.xz a baseline and the exit statuses of the ``GATES``.
+Files that exist are kept. Never edit them.
 """
 
 import io
@@ -47,6 +48,19 @@ RUNS = {
     "live-failover": f"live {SMALL} --protocols raft --fault crash-leader --at 2 --duration 7",
 }
 """Output folder -> command line. The commands can read the ``COPIED`` folders."""
+QUIET = "--jobs 1 --no-report"
+BASELINE = f"compare --protocols raft --duration 4 --no-sweeps {QUIET}"
+NEARBY = f"compare --sites Frankfurt,London,Paris --protocols raft --read-percent 80 --runs 1 --no-sweeps {QUIET}"
+GATES = (
+    f"{NEARBY} --limit write_p999_ms=60 --out met",
+    f"{BASELINE} --limit mean_ms=200 --out exceeded",
+    f"compare baseline/scenario.toml {QUIET} --out same",
+    "diff baseline same",
+    f"compare baseline/scenario.toml --set profile.fsync_ms=5 {QUIET} --out slower",
+    "diff baseline slower --threshold 2%",
+)
+"""The steps of a build, which has the folder ``baseline`` from ``BASELINE``."""
+MAIN = (sys.executable, "-c", "from consensus_bench.cli import main; main()")
 COPIED = {
     "docs/examples": "examples",
     "results/break/traces": "traces",
@@ -150,6 +164,16 @@ def record_outputs(_sources, name):
     (HERE / f"{name}.outputs.json").write_text(json.dumps(listing, indent=1) + "\n", encoding="utf-8")
 
 
+def record_gates(_sources, name):
+    """Archive the baseline, and the exit status of each of the ``GATES``."""
+    subprocess.run([*MAIN, *BASELINE.split(), "--out", "baseline"], check=True)
+    statuses = {line: subprocess.run([*MAIN, *line.split()], check=False).returncode for line in GATES}
+    Path("gates.json").write_text(json.dumps({"baseline": BASELINE, "statuses": statuses}, indent=1), encoding="utf-8")
+    with tarfile.open(HERE / f"{name}.gates.tar.xz", "w:xz") as archive:
+        for file in (Path("gates.json"), *sorted(Path("baseline").iterdir())):
+            archive.add(file)
+
+
 def public_names(sources):
     """Yield (module, name) for everything that a package exports, the docs import, or a saved file can refer to."""
     from consensus_bench.contract import Replica
@@ -185,8 +209,7 @@ def record(sources, name):
     for folder, line in RUNS.items():
         if command := commands().get(line.split()[0]):
             args = shlex.split(line) + ["--json"] * ("--json" in flags(command))
-            main = [sys.executable, "-c", "from consensus_bench.cli import main; main()"]
-            output = subprocess.run([*main, *args, "--out", folder], check=True, stdout=subprocess.PIPE).stdout
+            output = subprocess.run([*MAIN, *args, "--out", folder], check=True, stdout=subprocess.PIPE).stdout
             keys = sorted(json.loads(output)) if "--json" in args else []
             runs[folder] = {"command": shlex.join(args), "json": " ".join(keys), "columns": columns(Path(folder))}
     with tarfile.open(HERE / f"{name}.tar.xz", "w:xz") as archive:
@@ -231,6 +254,7 @@ def main(sources, name):
             ("programs.tar.xz", record_programs),
             ("plan.msgpack", record_study_plan),
             ("outputs.json", record_outputs),
+            ("gates.tar.xz", record_gates),
         ):
             if not (HERE / f"{name}.{suffix}").exists():
                 write(sources, name)

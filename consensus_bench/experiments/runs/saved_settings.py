@@ -24,8 +24,13 @@ from consensus_bench.experiments.upgrades.scenarios import with_former_duration,
 from consensus_bench.inputs.workloads.sources import YCSB_VERSION_KEY
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_COLUMN_KEYS
 
-_NOT_COMPARED: Final = ("name", "release", "table.rules", f"workload.{YCSB_VERSION_KEY}")
-"""The last two only preserve how the earlier run read its files."""
+_NOT_COMPARED: Final = ("name", "release", "former_lengths", "table.rules", f"workload.{YCSB_VERSION_KEY}")
+"""The last three only preserve the lengths of the earlier run, and how it read its files."""
+_CHOSEN_BY_RELEASE: Final = (
+    "topology", "duration", "warmup", "load_duration", "conflict_duration", "sweep_warmup", "at", "settle",
+    "workload.swaps", "workload.preloaded",
+)  # fmt: skip
+"""Settings whose defaults depend on the release. A folder does not record whether the user gave them."""
 
 
 def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
@@ -40,6 +45,16 @@ def differences(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
         names = [name for name in names if name.removeprefix("workload.") not in FORMER_COLUMN_KEYS]
     pairs = {name: (a.get(name), b.get(name)) for name in sorted(names) if name not in _NOT_COMPARED}
     return {name: pair for name, pair in pairs.items() if pair[0] != pair[1]}
+
+
+def changed_defaults(before: Path, after: Path) -> list[str]:
+    """Name the ``differences`` that two releases can cause by themselves. An option that the user set is not one."""
+    scenarios = [(read_manifest(folder) or {})["scenario"] for folder in (before, after)]
+    given = {name.rpartition(".")[2] for scenario in scenarios for name in _flat(scenario.get("options", {}))}
+
+    names = differences(before, after)
+    options = dict.fromkeys(name.rpartition(".")[2] for name in names if name.startswith("options."))
+    return [name for name in names if name in _CHOSEN_BY_RELEASE] + [name for name in options if name not in given]
 
 
 def _is_before_trace_settings(folder: Path) -> bool:
