@@ -152,7 +152,7 @@ class Mencius(Replica):
     __slots__ = (
         "accepts", "announced", "chosen", "fetching", "frontier", "heard", "horizon", "horizons", "lanes", "next_slot",
         "ordered", "overdue", "peak_turns", "pending", "promises", "queue", "replies", "reported", "revocations",
-        "saved", "sessions", "silent", "skipped_from", "suggestions", "turns", "votes",
+        "saved", "sessions", "silent", "skipped_from", "skips", "suggestions", "turns", "votes",
     )  # fmt: skip
     name = "mencius"
     has_leader = False
@@ -199,6 +199,7 @@ class Mencius(Replica):
         # Learner.
         self.chosen: dict[int, Command] = {}
         self.frontier = list(range(cluster.size))  # each owner's first undecided slot
+        self.skips = [(owner, owner) for owner in range(cluster.size)]  # (start, end) of each owner's latest skips
         self.horizon = 0  # all known commands are in earlier slots
         self.ordered = 0  # each earlier slot is decided, or its suggestion is known
         self.saved = 0  # the decisions of earlier slots can be recovered from disk
@@ -428,8 +429,17 @@ class Mencius(Replica):
                 self._fetch(ctx, owner)
 
     def _learn_skips(self, ctx: Context, start: int, end: int) -> None:
-        first = max(start, self.frontier[start % self.cluster.size])
-        self._learn(ctx, [(slot, NOOP) for slot in self._block(first, end)])
+        """Learn the new skips. Until its next suggestion, each message of an owner repeats the earlier ones."""
+        owner = start % self.cluster.size
+        first = max(start, self.frontier[owner])
+        known_start, known_end = self.skips[owner]
+        if known_start <= first <= known_end:
+            first = known_end
+
+        new = self._block(first, end)
+        if new and start > self.frontier[owner]:  # otherwise the frontier passes them
+            self.skips[owner] = (start, new[-1] + self.cluster.size)
+        self._learn(ctx, [(slot, NOOP) for slot in new])
 
     def _learn(self, ctx: Context, values: Iterable[tuple[int, Command]]) -> None:
         """Record decisions, and submit each command again whose slot was revoked (Rule 4)."""

@@ -10,6 +10,8 @@ because an instance commits that command or a no-op, so its number must never be
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from collections.abc import Hashable
 from typing import Annotated, ClassVar, TypeAlias
 
 from consensus_bench.contract import Command, Key, Message, State
@@ -164,6 +166,38 @@ class ConflictIndex(State):
             if sequences[1] >= 0:
                 write, access = self.sequences.get(key, (-1, -1))
                 self.sequences[key] = (max(write, sequences[0]), max(access, sequences[1]))
+
+
+class InstancesByKey(State):
+    """A cache of the instances that access each key, so that a validation need not scan the log (recovery.py).
+
+    The first validation fills it, and the next sweep clears it, so it costs nothing without recoveries. In between,
+    ``DependencyGraph.add_command`` adds each new command. That includes those which queueing.py has not indexed yet.
+    It may still list instances that have been compacted or have become no-ops.
+    """
+
+    __slots__ = ("numbers",)
+
+    def __init__(self) -> None:
+        self.numbers: dict[tuple[int, Key], list[int]] = {}
+        """The sorted instance numbers, by row and key. It is either empty or complete."""
+
+    def key(self) -> tuple[Hashable, ...]:
+        """A cache does not distinguish states."""
+        return ()
+
+    def add(self, instance_id: InstanceId, command: Command) -> None:
+        """Record the instance, unless it is listed already."""
+        row, number = instance_id
+        numbers = self.numbers.setdefault((row, command.key), [])
+        position = bisect_left(numbers, number)
+        if position == len(numbers) or numbers[position] != number:
+            numbers.insert(position, number)
+
+    def starting_at(self, row: int, first: int, key: Key) -> list[int]:
+        """Return the numbers of the row's instances that access ``key``, from ``first`` on."""
+        numbers = self.numbers.get((row, key), [])
+        return numbers[bisect_left(numbers, first) :]
 
 
 def including(deps: Dependencies, row: int, number: int) -> Dependencies:

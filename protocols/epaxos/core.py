@@ -849,6 +849,7 @@ class EPaxosCore(Replica):
             self.catch_up.tick(self, ctx)
             self._set_tick(ctx)
         elif name == "sweep":
+            self.graph.by_key.numbers.clear()
             self._detect_failures()
             self._sweep(ctx)
             self._set_sweep(ctx)

@@ -45,7 +45,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import ClassVar, Final, TypeAlias
 
 from consensus_bench.contract import Command, Key, State
-from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, contains, union
+from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, InstancesByKey, contains, union
 from consensus_bench.protocols.epaxos.messages import Commit
 from consensus_bench.protocols.epaxos.numbering import Numbering
 
@@ -59,9 +59,9 @@ class DependencyGraph(State):
     """Tracks a replica's unexecuted instances and returns their commands in execution order."""
 
     __slots__ = (
-        "blocked_on", "executed_ahead", "executed_upto", "floors", "known_ahead", "known_upto", "members", "merged",
-        "nodes", "numbering", "pairwise", "paused", "reads", "requests", "spans", "unknown", "waiters", "waits_for",
-        "writes",
+        "blocked_on", "by_key", "executed_ahead", "executed_upto", "floors", "known_ahead", "known_upto", "members",
+        "merged", "nodes", "numbering", "pairwise", "paused", "reads", "requests", "spans", "unknown", "waiters",
+        "waits_for", "writes",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("pairwise",)
 
@@ -83,6 +83,7 @@ class DependencyGraph(State):
         self.writes: list[dict[Key, list[int]]] = [{} for _ in range(size)]
         """The sorted instance numbers of known unexecuted writes, by row and key. ``reads`` is the same for reads."""
         self.reads: list[dict[Key, list[int]]] = [{} for _ in range(size)]
+        self.by_key = InstancesByKey()
         self.nodes: dict[InstanceId, Commit] = {}
         """The instances that are committed but not executed."""
         self.floors: dict[InstanceId, tuple[int, int, Dependencies]] = {}
@@ -147,6 +148,8 @@ class DependencyGraph(State):
 
     def add_command(self, instance_id: InstanceId, command: Command) -> Sequence[Command]:
         """Record an instance's command if it is new, and return the commands that become executable."""
+        if self.by_key.numbers:
+            self.by_key.add(instance_id, command)
         row, number = instance_id
         upto = self.known_upto[row]
         ahead = self.known_ahead[row]

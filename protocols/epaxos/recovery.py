@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from consensus_bench.contract import NOOP, Ballot, Command, Context, Message, State, interferes
 from consensus_bench.protocols.common.quorums import fast_quorum
-from consensus_bench.protocols.epaxos.attributes import Attributes, Dependencies, InstanceId, contains
+from consensus_bench.protocols.epaxos.attributes import Attributes, Dependencies, InstanceId, InstancesByKey, contains
 from consensus_bench.protocols.epaxos.messages import (
     ACCEPTED,
     PREACCEPTED,
@@ -278,7 +278,7 @@ class CorrectedRules(State):
 
     def recheck_waiting(self, epaxos: EPaxosCore, ctx: Context) -> None:
         """Recheck all waiting recoveries after a commit, a Waiting message or a late RecoverOk."""
-        for instance_id in sorted(epaxos.recovering):
+        for instance_id in sorted(self.waiting):  # ``wait`` has recorded each of them
             recovery = epaxos.recovering.get(instance_id)
             if recovery is not None and recovery.stage == Recovery.WAITING:
                 self.try_to_finish(epaxos, ctx, instance_id, recovery)
@@ -361,12 +361,26 @@ class CorrectedRules(State):
         Compacted instances can be skipped. A leader only allows the compaction of instances that it executed before
         submitting its oldest unfinished command (``Snapshots.report``), so they are among that command's dependencies.
         """
+        by_key = _instances_by_key(epaxos)
         for row in range(epaxos.cluster.size):
-            last = max([epaxos.graph.known_upto[row], *epaxos.graph.known_ahead[row]])
-            for number in epaxos.graph.numbering.between(row, max(deps[row] + 1, epaxos._log_start(row)), last):
+            first = max(deps[row] + 1, epaxos._log_start(row))
+            for number in by_key.starting_at(row, first, command.key):
                 found = epaxos.log[row].get(number) or epaxos.live.get((row, number))
                 if found is not None and found.command is not None and interferes(found.command, command):
                     yield (row, number), found if isinstance(found, Commit) else epaxos._ensure_instance((row, number))
+
+
+def _instances_by_key(epaxos: EPaxosCore) -> InstancesByKey:
+    """Return the cache, after filling it if it is empty."""
+    by_key = epaxos.graph.by_key
+    if not by_key.numbers:
+        for log in epaxos.log:
+            for commit in log.values():
+                by_key.add(commit.instance, commit.command)
+        for instance_id, stored in epaxos.live.items():
+            if stored.command is not None:
+                by_key.add(instance_id, stored.command)
+    return by_key
 
 
 def _e(epaxos: EPaxosCore) -> int:
