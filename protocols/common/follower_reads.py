@@ -22,6 +22,7 @@ A read index stays valid after its sender is deposed, so replies are accepted fr
 
 from __future__ import annotations
 
+from itertools import takewhile
 from typing import ClassVar
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State
@@ -51,6 +52,17 @@ class ReadIndexReply(Message, frozen=True, gc=False):
     index: int
 
 
+def take_upto(reads: list[tuple[int, Command]], last: int) -> list[Command]:
+    """Remove and return the leading reads whose round or index is at most ``last``, without visiting the others."""
+    taken: list[Command] = []
+    for number, command in reads:
+        if number > last:
+            break
+        taken.append(command)
+    del reads[: len(taken)]
+    return taken
+
+
 class FollowerReads(State):
     """The reads that a replica will serve itself and, on the leader, the requests that wait for a confirmation."""
 
@@ -74,7 +86,7 @@ class FollowerReads(State):
         self.indexed: list[tuple[int, Command]] = []
         """Reads that wait for execution to reach their read index. They are served in order of arrival."""
         self.unconfirmed: dict[tuple[int, int, int], int] = {}
-        """Leader: the earliest round that can confirm each request, by (sender, process, number)."""
+        """Leader: the earliest round that can confirm each request, by (sender, process, number), oldest first."""
 
     def recover(self, ctx: Context) -> None:
         """Make the requests of this run differ from those before the restart."""
@@ -137,15 +149,11 @@ class FollowerReads(State):
 
     def serve(self, ctx: Context, leader: int | None, executed: int) -> None:
         """Serve reads until the read index of one exceeds ``executed``, and start the next batch."""
-        served = 0
-        for index, command in self.indexed:
-            if index > executed:
-                break
+        ready = take_upto(self.indexed, executed)
+        for command in ready:
             ctx.read(command)
             ctx.answer(command)
-            served += 1
-        if served:
-            del self.indexed[:served]
+        if ready:
             self.request(ctx, leader)
 
     # --- the leader ---------------------------------------------------------------------------------------------------
@@ -161,6 +169,7 @@ class FollowerReads(State):
 
     def release(self, ctx: Context, confirmed_round: int, ballot: Ballot, index: int) -> None:
         """Reply to the requests that ``confirmed_round`` confirms."""
-        for source, process, number in sorted([key for key, at in self.unconfirmed.items() if at <= confirmed_round]):
+        confirmed = takewhile(lambda request: self.unconfirmed[request] <= confirmed_round, self.unconfirmed)
+        for source, process, number in sorted(confirmed):
             del self.unconfirmed[source, process, number]
             ctx.send_unsynced(source, ReadIndexReply(process, number, ballot, index))

@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State
-from consensus_bench.protocols.common.follower_reads import ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.common.follower_reads import ReadIndexReply, ReadIndexRequest, take_upto
 from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.multi_paxos.core import LEADER
 
@@ -49,7 +49,7 @@ class ReadIndex(State):
         self.confirmed = [0] * size
         """For each replica, the latest round that it has confirmed."""
         self.unconfirmed: list[tuple[int, Command]] = []
-        """Pending reads, each with the earliest round that can confirm it."""
+        """Pending reads, oldest first, each with the earliest round that can confirm it."""
 
     # --- the leader ---------------------------------------------------------------------------------------------------
 
@@ -102,14 +102,9 @@ class ReadIndex(State):
         if self.is_waiting(paxos) and paxos.leases.has_recovered(paxos):
             confirmed = self.confirmed_round(paxos)
             paxos.follower_reads.release(ctx, confirmed, paxos.promised, paxos.slot_out)
-            reads = self.unconfirmed
-            self.unconfirmed = []
-            for number, command in reads:
-                if number <= confirmed:
-                    ctx.read(command)
-                    ctx.answer(command)
-                else:
-                    self.unconfirmed.append((number, command))
+            for command in take_upto(self.unconfirmed, confirmed):
+                ctx.read(command)
+                ctx.answer(command)
 
     def on_heartbeat(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Start another round while requests are pending, in case the last one was lost."""

@@ -27,7 +27,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Command, Context, Message, State
-from consensus_bench.protocols.common.follower_reads import ReadIndexReply, ReadIndexRequest
+from consensus_bench.protocols.common.follower_reads import ReadIndexReply, ReadIndexRequest, take_upto
 from consensus_bench.protocols.common.forwarded_reads import ForwardedReads
 from consensus_bench.protocols.common.leadership import NO_LEASE
 from consensus_bench.protocols.raft.core import LEADER
@@ -78,7 +78,7 @@ class Reads(State):
         self.confirmed = [0] * size
         """For each server, the latest round that it has confirmed."""
         self.unconfirmed: list[tuple[int, Command]] = []
-        """Pending reads, each with the earliest round that can confirm it."""
+        """Pending reads, oldest first, each with the earliest round that can confirm it."""
         self.round_sent_ns: dict[int, int] = {}
         """Start times of the rounds that a majority has not yet confirmed."""
         self.lease_end_ns = NO_LEASE
@@ -172,7 +172,9 @@ class Reads(State):
         sent_ns = self.round_sent_ns.get(confirmed_round)
         if sent_ns is None:
             return  # no new round is confirmed
-        self.round_sent_ns = {number: at for number, at in self.round_sent_ns.items() if number > confirmed_round}
+        oldest_round = next(iter(self.round_sent_ns))
+        for number in range(oldest_round, confirmed_round + 1):
+            del self.round_sent_ns[number]
         if self.may_lease:
             self.lease_end_ns = max(self.lease_end_ns, sent_ns + self.lease_ns)
         self.serve_confirmed(raft, ctx)
@@ -182,13 +184,8 @@ class Reads(State):
         if self.is_waiting(raft) and raft._has_committed_in_term():
             confirmed = raft._quorum_index(self.confirmed)
             raft.follower_reads.release(ctx, confirmed, (raft.current_term, 0), raft.commit_index)
-            reads = self.unconfirmed
-            self.unconfirmed = []
-            for number, command in reads:
-                if number <= confirmed:
-                    self.read(ctx, command)
-                else:
-                    self.unconfirmed.append((number, command))
+            for command in take_upto(self.unconfirmed, confirmed):
+                self.read(ctx, command)
 
     def on_heartbeat(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Start a round if leases are enabled or reads are pending. This renews the lease and retries lost rounds."""

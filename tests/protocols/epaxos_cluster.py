@@ -201,7 +201,7 @@ class EPaxosCluster:
 
 def fire_short_timers(cluster):
     for r in cluster.up():
-        for name in ("batch", "open"):
+        for name in ("batch", "open", "round"):
             if cluster.timers[r].pop(name, None) is not None:
                 cluster.timer(r, name)
 

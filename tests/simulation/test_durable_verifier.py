@@ -33,6 +33,7 @@ def test_a_response_does_not_scan_all_that_a_stalled_disk_defers():
 
     class Counted:
         __hash__ = None
+        client, sequence = 1, 1
 
         def __eq__(self, other):
             compared.append(other)
@@ -40,8 +41,20 @@ def test_a_response_does_not_scan_all_that_a_stalled_disk_defers():
 
     verifier = DurableVerifier(1, "graph", SimpleNamespace(now=0), crashes=True)
     verifier.disks = {0: SimpleNamespace(durable_ns=10**12, awaited_ns=None)}
-    latest = Command(0, 1, "put", "x", 1)
-    for command in (Counted(), Counted(), latest):
+    answered = Command(0, 1, "put", "x", 1)
+    for command in (Counted(), answered, Counted()):
         verifier.executed(0, command)
-    verifier.answered(0, latest)
+    verifier.answered(0, answered)
     assert compared == []
+
+
+def test_a_deferred_execution_justifies_only_its_own_response_and_only_until_a_crash():
+    verifier = DurableVerifier(2, "log", SimpleNamespace(now=0), crashes=True)
+    verifier.disks = {0: SimpleNamespace(durable_ns=5, awaited_ns=None)}
+    command = Command(0, 1, "put", "x", 1)
+    verifier.executed(0, command)
+    assert verifier.has_executed(0, command)
+    assert not verifier.has_executed(1, command)
+    assert not verifier.has_executed(0, Command(0, 1, "put", "x", 2))
+    verifier.crashed(0)
+    assert not verifier.has_executed(0, command)
