@@ -24,6 +24,7 @@ class CommonSettings(TypedDict, total=False):
     inserts: bool
     preloaded: bool
     private_keys: str
+    checker_swaps: str
     time_column: str | float | Mapping[str, str]
     operation_column: str | float | Mapping[str, str]
     key_column: str | float | Mapping[str, str]

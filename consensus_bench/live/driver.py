@@ -29,6 +29,7 @@ from consensus_bench.live.wal import WriteAheadLog
 from consensus_bench.live.wire import COORDINATOR, Note, Response
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.read_results import ReadResults
+from consensus_bench.simulation.workload import DEFAULT_WORKLOAD, Workload
 from consensus_bench.verification.local_reads import selects_local_reads
 
 JOURNAL_KEY: Final = b"journal"
@@ -58,6 +59,7 @@ class Driver:
         clock: Clock,
         rng: Random,
         send: Callable[[Sequence[int], Message], None],
+        workload: Workload = DEFAULT_WORKLOAD,
     ) -> None:
         self.replica = replica
         self.fsyncs_ns: list[int] = []
@@ -67,6 +69,7 @@ class Driver:
         self._clock = clock
         self._rng = rng
         self._send = send
+        self._workload = workload
         self._loop = asyncio.get_running_loop()
         self._context = _DrawingContext(rng)
         self._codec = Codec()
@@ -200,8 +203,14 @@ class Driver:
         self._respond_at_once(command, result, now)
 
     def _respond_at_once(self, command: Command, result: int | None, now: int) -> None:
-        response = Response(command.client, command.sequence, NEVER if result is None else result, now, now)
-        self._send((COORDINATOR,), response)
+        self._send_response(command, NEVER if result is None else result, now, now)
+
+    def _send_response(self, command: Command, result: int, committed_ns: int, now: int) -> None:
+        workload = self._workload
+        asks_for_value = command.kind == "get" or (command.kind == "swap" and not workload.has_free_swaps)
+        has_value = asks_for_value and (workload.preloaded or result != NEVER)
+        padding = bytes(workload.size if has_value else 0)
+        self._send((COORDINATOR,), Response(command.client, command.sequence, result, committed_ns, now, padding))
 
     def _keep_result(self, command: Command, result: int | None) -> None:
         """Store a command's result for its response and for snapshots.
@@ -246,7 +255,7 @@ class Driver:
                     self._visible_store = dict(a.items)
                 case effects.ANSWER:
                     committed_ns = executed.get((a.client, a.sequence), now)
-                    self._send((COORDINATOR,), Response(a.client, a.sequence, b, committed_ns, now))
+                    self._send_response(a, b, committed_ns, now)
 
     def _write_journal(self, now: int, entries: list[Effect]) -> None:
         """Append ``entries`` to the journal. No fsync is needed, because the page cache survives SIGKILL."""

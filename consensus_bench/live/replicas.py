@@ -106,6 +106,7 @@ class ReplicaCluster(LiveCluster):
             incoming_delays=[self.peer_links[source, member].delays for source in self.members],
             wal=str(self.sandbox.directory / f"{member}.wal"),
             journal=str(self.sandbox.directory / f"{member}.{incarnation}.journal"),
+            workload=settings.workload,
         )
 
     async def _supervise(self, member: int, process: Popen[bytes]) -> None:

@@ -17,7 +17,7 @@ from consensus_bench.experiments.config.site_timeouts import BY_REPLICA, by_site
 from consensus_bench.experiments.failover.scenario import KIND, Failover, is_failover, prepare_failover
 from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.inputs.notices import warn_once
-from consensus_bench.inputs.workloads.sources import with_default_clients
+from consensus_bench.inputs.workloads.sources import with_default_clients, with_former_responses
 from consensus_bench.live.etcd.binary import ETCD, MODEL, Binary, find_etcd, option_flags
 from consensus_bench.live.etcd.disk import check_can_stall
 from consensus_bench.live.faults import check_supported
@@ -72,6 +72,7 @@ def prepare_live(
         raise ConfigError("--etcd: add etcd to --protocols")
     if etcd:
         data = _without_roles(merged(_with_etcd_timeouts(file, given, list(etcd)), changes))
+        data = _with_etcd_responses(data)
         data["protocols"] = [f"{etcd_labels[entry]}={MODEL}" if entry in etcd_labels else entry for entry in given]
     data |= {"load_rates": [], "conflict_levels": [], "jobs": data.get("jobs") or 1}
     only_etcd = bool(given) and len(etcd_labels) == len(given)
@@ -118,6 +119,13 @@ def _without_roles(data: dict[str, Any]) -> dict[str, Any]:
             leader = data.get("leader", "best")
             return data | {"preferred_leaders": [], "leader": first if leader == "best" else leader}
     return data
+
+
+def _with_etcd_responses(data: dict[str, Any]) -> dict[str, Any]:
+    """Simulate the responses of a real etcd. Every swap returns its value, and only numbered records are preloaded."""
+    if table_at(data, "workload").get("keys") in ("conflict", "trace", "trace-mix"):
+        data = merged(data, {"workload": {"preloaded": False}})
+    return with_former_responses(data)
 
 
 def _route(wanted: Any, only_etcd: bool) -> Any:

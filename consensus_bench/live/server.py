@@ -48,7 +48,7 @@ class Server:
         self._counters = Counters()
         self._wal = WriteAheadLog(Path(config.wal), config.secret + config.me.to_bytes(2))
         rng = Random(f"{config.seed}/{config.me}/{config.incarnation}")
-        self._driver = Driver(replica, self._wal, journal, self._clock, rng, self._send)
+        self._driver = Driver(replica, self._wal, journal, self._clock, rng, self._send, config.workload)
         self._outgoing: dict[int, Connection] = {}
         self._blocked: frozenset[int] = frozenset()
         self._held: dict[int, list[Message]] = {}

@@ -14,6 +14,7 @@ from consensus_bench.contract import Cluster, Message, user_code
 from consensus_bench.live.frames import FrameStream
 from consensus_bench.live.timing import MAX_QUEUE_BYTES, Delays
 from consensus_bench.live.wal import READ_BYTES
+from consensus_bench.simulation.workload import Workload
 
 LOOPBACK: Final = "127.0.0.1"
 COORDINATOR: Final = 0xFFFF
@@ -80,6 +81,7 @@ class ServerConfig(msgspec.Struct, frozen=True):
     incoming_delays: list[Delays]
     wal: str
     journal: str
+    workload: Workload = Workload()
 
 
 class Ready(Message, frozen=True):
@@ -128,6 +130,8 @@ class Response(Message, frozen=True):
     result: int
     committed_ns: int
     executed_ns: int
+    padding: bytes = b""
+    """Stands for the bytes of the returned value."""
 
 
 class Note(Message, frozen=True):

@@ -43,3 +43,4 @@ def test_reads_while_the_disk_stalls(only_chosen, expected, monkeypatch):
 
     asyncio.run(main())
     assert {response.sequence: response.result for response in sent} == expected
+    assert {len(response.padding) for response in sent} == {16}  # even for the key that was never written

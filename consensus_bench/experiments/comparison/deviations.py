@@ -52,7 +52,7 @@ _SLOWED: Final = _SEARCH | _because(
 )
 _KEY_CHECK: Final = _OWN_LOAD | _because(
     "the hottest key gets its share of the load alone",
-    *(*KEY_SETTINGS, "workload.reads", "workload.swaps", "workload.size"),
+    *(*KEY_SETTINGS, "workload.reads", "workload.swaps", "workload.checker_swaps", "workload.size"),
 )
 _CRASH: Final = {**_SETTLED, "workload.swaps": "a swap is a write like any other"}
 _PROBE: Final = {

@@ -159,7 +159,7 @@ class _Planner:
         think_ms = max(0.0, max(MIN_CYCLE_MS, 1000 * CLIENTS / self._highest_rate) - self._rtt_ms)
         workload = replace(scenario.workload, rate=0.0, clients=CLIENTS, think_ms=think_ms, size=self._size)
         if scenario.has_local_reads and not workload.from_trace:  # they would hide that the cluster cannot commit
-            workload = replace(workload, reads=0.0, swaps=0.5)
+            workload = replace(workload, reads=0.0, swaps=0.0 if workload.has_free_swaps else 0.5)
         moving_s = self._two_elections_s if len(setup.preferred_leaders) > 1 else 0
         after_s = usual_s = self._outage_s + moving_s + client_timeout_ms / 1000 + 1
         ends_early = not (setup.witnesses or setup.preferred_leaders)

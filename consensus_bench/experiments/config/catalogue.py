@@ -12,9 +12,10 @@ import msgspec
 
 from consensus_bench.contract import Options, Replica
 from consensus_bench.contract.registry import find_protocol, protocol_names
+from consensus_bench.inputs.workloads.sources import parse_workload
 from consensus_bench.simulation.faults.kinds import KINDS, Fault
 from consensus_bench.simulation.profiles import find_profile, profile_names
-from consensus_bench.simulation.workload import PRESETS, preset
+from consensus_bench.simulation.workload import PRESETS
 from consensus_bench.topology import load_topology, topology_names
 
 
@@ -43,7 +44,10 @@ def topologies() -> dict[str, Any]:
 
 def workloads() -> dict[str, Any]:
     """The description and settings of each workload preset."""
-    return {name: {"about": text, "settings": msgspec.to_builtins(preset(name))} for name, (text, _) in PRESETS.items()}
+    return {
+        name: {"about": text, "settings": msgspec.to_builtins(parse_workload(name))}
+        for name, (text, _) in PRESETS.items()
+    }
 
 
 def profiles() -> dict[str, Any]:

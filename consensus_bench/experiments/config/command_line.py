@@ -97,7 +97,7 @@ def _workload_table(scenario: Scenario, default_clients: int) -> dict[str, Any]:
     implied = msgspec.structs.replace(implied, think_ms=scenario.default_think_ms())
 
     for field in workload.__struct_fields__:
-        if field in ("name", "swaps", "layout"):
+        if field in ("name", "swaps", "checker_swaps", "layout"):
             continue
         value = getattr(workload, field)
         if value != getattr(preset, field) or value != getattr(implied, field):
@@ -105,6 +105,8 @@ def _workload_table(scenario: Scenario, default_clients: int) -> dict[str, Any]:
 
     if parse_workload(given) != workload:
         given["swaps"] = workload.swaps  # needed only if it differs from the default for this share of reads
+        if workload.has_free_swaps:
+            given["checker_swaps"] = True
     return given
 
 

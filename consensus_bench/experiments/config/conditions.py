@@ -139,7 +139,6 @@ WORKLOAD_NEEDS: Final[Mapping[str, tuple[Condition, ...]]] = {
     "size": (
         Condition(lambda setup: setup.workload.reads < 1 or setup.workload.preloaded, "writes and preloaded records"),
     ),
-    "preloaded": (Condition(lambda setup: setup.workload.reads + setup.workload.swaps > 0, "reads and swaps"),),
 }
 
 _DEPENDENCIES: Final = Condition(_has_dependencies, "protocols with dependencies, such as EPaxos")

@@ -34,8 +34,8 @@ from consensus_bench.experiments.upgrades.scenarios import (
     versioned,
     without_version,
 )
-from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
 from consensus_bench.inputs.workloads.sources import (
+    RESPONSE_VERSION_KEY,
     YCSB_VERSION_KEY,
     is_workload_file,
     parse_workload,
@@ -43,13 +43,14 @@ from consensus_bench.inputs.workloads.sources import (
     without_preset_values,
     workload_table,
 )
+from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS as WORKLOAD_KEYS
 from consensus_bench.inputs.workloads.sources import parse_size as parse_size
 from consensus_bench.inputs.workloads.trace_version_1 import VERSION_KEY
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
-from consensus_bench.simulation.workload import PRESETS, Workload
+from consensus_bench.simulation.workload import DEFAULT_WORKLOAD, PRESETS, Workload
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
 from consensus_bench.topology.deployment import abbreviate_zones, saved_share
 from consensus_bench.topology.matrix import ZONE_RTT_MS
@@ -126,7 +127,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     workload: Annotated[Workload, Setting(
         "Use a built-in workload, a trace (CSV or Parquet) or a YCSB properties file (docs/workloads.md). Adjust it "
         "with --set workload.KEY=VALUE.", "NAME|FILE", "Load", accepts="str | Path | Mapping[str, Any]",
-        default_text="conflict", always_saved=True, entry_needs=conditions.WORKLOAD_NEEDS)] = Workload(swaps=0.5)
+        default_text="conflict", always_saved=True, entry_needs=conditions.WORKLOAD_NEEDS)] = DEFAULT_WORKLOAD
     profile: Annotated[str | Profile, Setting(
         "Use this hardware profile of CPU, NIC and disk overhead (docs/scenarios.md#profiles). Adjust it with --set "
         "profile.KEY=VALUE.", "NAME|FILE", "Cluster", accepts="str | Path | Profile | Mapping[str, Any]",
@@ -604,7 +605,7 @@ def _without_old_workload(base: Mapping[str, Any], changes: Mapping[str, Any]) -
     if _replaces_workload_file(old, new):
         kept: dict[str, Any] = _without(base, ["workload"])
         if isinstance(old, Mapping):
-            versions = old.keys() & {VERSION_KEY, YCSB_VERSION_KEY}
+            versions = old.keys() & {VERSION_KEY, YCSB_VERSION_KEY, RESPONSE_VERSION_KEY}
             if versions:  # they apply to every file
                 kept["workload"] = {key: old[key] for key in sorted(versions)}
         return kept

@@ -23,7 +23,7 @@ from consensus_bench.simulation.faults.parsing import fault_line, parse_faults
 from consensus_bench.simulation.faults.site_names import resolve_site_names
 from consensus_bench.simulation.faults.times import time_text
 from consensus_bench.simulation.faults.validation import check_faults
-from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.workload import DEFAULT_WORKLOAD, Workload
 from consensus_bench.topology.deployment import matching_sites
 
 if TYPE_CHECKING:
@@ -95,7 +95,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     )
 
     name: str = "failover"
-    workload: Workload = Workload(swaps=0.5, clients=CLIENTS)
+    workload: Workload = replace(DEFAULT_WORKLOAD, clients=CLIENTS)
     seeds: Annotated[
         tuple[int, ...],
         replace(

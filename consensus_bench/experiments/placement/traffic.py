@@ -93,11 +93,11 @@ def _bytes_per_operation(
 ) -> Flows:
     (protocol,) = deployment.protocols
     options: dict[str, Any] = dict(NO_HEARTBEATS)
-    workload: dict[str, Any] = {"clients": 10, "size": size, "swaps": 0.0}
+    workload: dict[str, Any] = {"clients": 10, "size": size, "swaps": 0.0, "preloaded": bool(demand.reads)}
     if rate:
-        workload = {"rate": max(rate, 1), "size": size, "swaps": 0.0, "preloaded": bool(demand.reads)}
+        workload["rate"] = max(rate, 1)
     elif demand.reads:
-        workload |= {"preloaded": True, "think_ms": _READ_PAUSE_MS}
+        workload["think_ms"] = _READ_PAUSE_MS
     if protocol == "multi-paxos" and demand.read_by == "lease":
         options["lease_ms"] = options["election_timeout_ms"][0]  # no heartbeat renews the lease
     changes = {

@@ -331,6 +331,7 @@ def _is_upgraded(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
     """Whether ``scenario`` is the upgraded form of the scenario in a release 0.1.0 ``manifest``."""
     from consensus_bench.experiments.config.profile_tables import resolved
     from consensus_bench.experiments.upgrades.scenarios import recorded_options, upgraded
+    from consensus_bench.inputs.workloads.sources import with_former_responses
 
     stored = manifest["scenario"]
     code = manifest["code"]
@@ -341,7 +342,9 @@ def _is_upgraded(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
     data["options"] = recorded_options(stored["protocols"], stored.get("options", {}), data.pop("defaults", {}))
     if "profile" in data and resolved(data["profile"]) == resolved(scenario["profile"]):
         data["profile"] = scenario["profile"]
-    return set(different(data, scenario)) <= {"zone_rtt_ms"} - set(stored)  # the first release had no zones
+    return set(different(data, with_former_responses(scenario))) <= {"zone_rtt_ms"} - set(
+        stored
+    )  # the first release had no zones
 
 
 def different(a: dict[str, Any], b: dict[str, Any]) -> list[str]:

@@ -132,7 +132,7 @@ def _hottest_key(setup: Setup, seed: int) -> tuple[float, Workload]:
     workload = setup.workload
     if workload.keys == "conflict" and not workload.inserts:
         one_key = Workload(conflict=100.0, reads=workload.reads, swaps=workload.swaps, size=workload.size)
-        return workload.conflict / 100, one_key
+        return workload.conflict / 100, replace(one_key, checker_swaps=workload.checker_swaps)
 
     sample = list(_sample(setup, seed))
     [(hottest, count)] = Counter(key for _, key, _, _ in sample).most_common(1)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 from collections.abc import Mapping
 from importlib.metadata import version
@@ -24,6 +25,13 @@ def other_release(manifest: Mapping[str, Any]) -> str:
     if not (isinstance(code, Mapping) and "version" in code):
         return "an earlier release"
     return "" if code["version"] == this_release() else f"release {code['version']}"
+
+
+def is_written_before(manifest: Mapping[str, Any], release: tuple[int, ...]) -> bool:
+    """Whether an earlier release than ``release``, such as (0, 11), wrote ``manifest``."""
+    code = manifest.get("code")
+    number = code.get("version", "") if isinstance(code, Mapping) else ""
+    return tuple(map(int, re.findall(r"\d{1,9}", str(number)))) < release
 
 
 def manifest_beside(path: Path) -> Mapping[str, Any]:

@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry, with_labels
-from consensus_bench.experiments.upgrades.folders import manifest_beside
+from consensus_bench.experiments.upgrades.folders import is_written_before, manifest_beside
 from consensus_bench.experiments.upgrades.machines import recorded_profile, with_former_machines
 from consensus_bench.experiments.upgrades.releases import (
     BEFORE_ADDED_OPTIONS,
@@ -31,6 +31,7 @@ from consensus_bench.experiments.upgrades.releases import (
     is_needless_lease,
 )
 from consensus_bench.experiments.upgrades.system_presets import options_under_load
+from consensus_bench.inputs.workloads.sources import with_former_responses
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_TIMELINE, VERSION_KEY
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, in_version_1
@@ -95,6 +96,8 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
         found = _from_version_2(found)
     if version <= 3:
         found = _from_version_3(found)
+    if version <= 9:
+        found = with_former_responses(found)
     return found
 
 
@@ -266,7 +269,18 @@ def recorded_scenario(manifest: Mapping[str, Any]) -> dict[str, Any]:
         elif isinstance(workload, Mapping) and workload.get("keys") in ("trace", "trace-mix"):
             scenario = {**scenario, "workload": FORMER_TIMELINE | dict(workload)}
         scenario = _from_version_3(scenario) | recorded_profile(scenario)
+    scenario = _with_recorded_responses(scenario, manifest)
     return with_nemesis_kinds({**scenario, "nemesis": {}} if _omits_nemesis(manifest) else scenario)
+
+
+def _with_recorded_responses(scenario: dict[str, Any], manifest: Mapping[str, Any]) -> dict[str, Any]:
+    """Add what the workload of a study or a trace implied up to release 0.10.0. All others record it."""
+    if manifest.get("kind") == "study":
+        return with_former_responses(scenario) if is_written_before(manifest, (0, 11)) else scenario
+    workload = scenario.get("workload")
+    if isinstance(workload, Mapping) and workload.get("keys") in ("trace", "trace-mix"):
+        return {**scenario, "workload": {"preloaded": False, **workload}}
+    return scenario
 
 
 def _omits_nemesis(manifest: Mapping[str, Any]) -> bool:
@@ -316,6 +330,7 @@ def upgraded(
     used = ", ".join(_differences(data, release, default_protocols))
     found = _from_version_3(with_current_profile(with_former_trials(found)))
     found = with_topology(found, _FORMER_TOPOLOGY)
+    found = with_former_responses(found)
     found["defaults"] = FORMER_DEFAULTS[release]
     return found, used and f"was saved by release 0.1.0 ({release}) and uses that release's defaults: {used}"
 

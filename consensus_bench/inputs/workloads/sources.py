@@ -32,6 +32,9 @@ _ALWAYS_SAVED: Final = {
 }  # fmt: skip
 YCSB_VERSION_KEY: Final = "ycsb_version"
 """A key of ``workload``. With the value 1, a YCSB file is read as up to release 0.4.0. It is valid for any workload."""
+RESPONSE_VERSION_KEY: Final = "response_version"
+"""A key of ``workload``. With the value 1, only YCSB's store is preloaded by default, and the checker's swaps return
+their values like any other, as up to release 0.10.0."""
 
 
 def is_workload_file(name: object) -> bool:
@@ -59,6 +62,15 @@ def with_defaults(given: Any, **defaults: float) -> Any:
     return {**defaults, **table}
 
 
+def with_former_responses(scenario: Mapping[str, Any]) -> dict[str, Any]:
+    """Add ``response_version`` to the workload of ``scenario``. An invalid workload is left for its parser."""
+    given = scenario.get("workload", {})
+    table = {"preset": given} if isinstance(given, str) else given
+    if scenario.get("kind") == "elections" or not isinstance(table, Mapping):
+        return dict(scenario)
+    return {**scenario, "workload": {**table, RESPONSE_VERSION_KEY: 1}}
+
+
 def parse_workload(given: Any) -> Workload:
     """Parse a preset name, a path, or a table of overrides whose key ``preset`` holds the name or path."""
     table = _checked_table(given)
@@ -80,11 +92,15 @@ def parse_workload(given: Any) -> Workload:
     if layout and not base.from_trace:
         raise ConfigError(f"workload.{next(iter(layout))}: applies only to a trace; pass one with --workload FILE")
 
-    workload = _with_changes(base, changes, name)
+    has_former_responses = RESPONSE_VERSION_KEY in table
+    if not has_former_responses:
+        changes.setdefault("preloaded", True)
     if name in PRESETS and "swaps" not in changes and base.reads == base.swaps == 0:
-        # A write-only history is always linearizable. Turn half of the writes into swaps, which return the old value,
-        # so that the linearizability check can detect a bug.
-        workload = msgspec.structs.replace(workload, swaps=max(0.0, (1 - workload.reads) / 2))
+        changes.setdefault("checker_swaps", True)
+
+    workload = _with_changes(base, changes, name)
+    if has_former_responses or not workload.has_free_swaps:
+        return msgspec.structs.replace(workload, swaps=workload.issued_swaps, checker_swaps=msgspec.UNSET)
     return workload
 
 
@@ -94,13 +110,16 @@ def _checked_table(given: Any) -> Mapping[str, Any]:
     if not isinstance(table, Mapping):
         raise ConfigError("workload: must be a preset name, a file path or a table")
 
+    version = table.get(RESPONSE_VERSION_KEY, 1)
+    if version not in (1, "1"):
+        raise ConfigError(f"workload.{RESPONSE_VERSION_KEY} = {version!r}: must be 1; omit it for the usual responses")
     if YCSB_VERSION_KEY in table:
         table = _with_former_properties(table)
     if VERSION_KEY in table:
         table = _with_former_reading(table)
 
     for key in table:
-        if key not in WORKLOAD_KEYS:
+        if key not in (*WORKLOAD_KEYS, RESPONSE_VERSION_KEY):
             raise ConfigError(f"key 'workload.{key}' is unknown{did_you_mean(key, WORKLOAD_KEYS)}")
     return table
 
@@ -180,9 +199,13 @@ def without_preset_values(table: Any, successor: Any) -> Any:
     is_saved = isinstance(table, Mapping) and table.keys() >= {"preset", "keys", "records", "hot_move_every"}
     if not is_saved or table["preset"] == successor or table["preset"] not in tuple(PRESETS):
         return table
-    implied = workload_table(parse_workload(table["preset"]))
+
+    source = {key: table[key] for key in ("preset", RESPONSE_VERSION_KEY) if key in table}
+    implied = workload_table(parse_workload(source))
     if type(table.get("reads")) is float:
-        implied["swaps"] = parse_workload({"preset": table["preset"], "reads": table["reads"]}).swaps
+        implied["swaps"] = parse_workload({**source, "reads": table["reads"]}).swaps
+    if "checker_swaps" in implied and "checker_swaps" not in table:  # the user has chosen the swaps, even if none
+        del implied["swaps"]
     return {key: value for key, value in table.items() if value != implied.get(key)}
 
 
@@ -215,7 +238,8 @@ def _settable(workload: Workload) -> tuple[str, ...]:
     if not workload.from_trace:
         return _FIELDS
     closed_loop = ("clients", "think_ms") if workload.keys == "trace-mix" else ()
-    return ("keys", "rate", *closed_loop, *(("size",) if trace_of(workload).mean_size is None else ()))
+    size = ("size",) if trace_of(workload).mean_size is None else ()
+    return ("keys", "rate", *closed_loop, *size, "preloaded")
 
 
 def trace_of(workload: Workload) -> TraceFile:

@@ -23,7 +23,6 @@ from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
-_LARGE_BYTES: Final = 16 * 1024
 FAULT_SETTINGS: Final = ("faults", "restart_after", "background", "nemesis", "processes")
 """The settings that ``fault_lines`` states."""
 _MAX_LISTED: Final = 7
@@ -165,15 +164,7 @@ def _operations(manifest: Manifest, load: str) -> Iterator[str]:
     else:
         yield f"Open loop at {_load(workload)}" if workload.rate else _load(workload)
     if workload.size and workload.keys != "trace":
-        yield f"{workload.size:,}-byte {'values' if workload.reads else 'writes'}{_swaps(manifest)}"
-
-
-def _swaps(manifest: Manifest) -> str:
-    """Mention the writes that return the old value, if it is large enough to load the network."""
-    workload = manifest.workload
-    if workload.size < _LARGE_BYTES or not workload.swaps or workload.reads == 1:
-        return ""
-    return f" ({100 * workload.swaps / (1 - workload.reads):.0f} % of the writes return the old value)"
+        yield f"{workload.size:,}-byte {'values' if workload.reads else 'writes'}"
 
 
 def basics(manifest: Manifest) -> str:

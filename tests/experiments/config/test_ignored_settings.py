@@ -56,9 +56,9 @@ CHANGES = {
     "faults": "pause:leader@0.15+0.1", "clients": 4, "rate": 120, "conflict": 70, "zipf_constant": 1.4,
     "read_percent": 30, "read_by": "index", "size": 90_000, "election_timeout_ms": "21,22", "heartbeat_ms": 10,
     "think_ms": 10, "keys": "hotspot", "records": 40, "hot_keys": 3, "hot_move_every": 2, "reads": 0.3, "swaps": 0.01,
-    "inserts": True, "preloaded": None,
+    "inserts": True,
 }  # fmt: skip
-"""Another value for each setting and each key of the workload. None negates."""
+"""Another value for each setting and each key of the workload."""
 EXCEPTIONS = {
     "name": "names the output",
     "out": "names the output",
@@ -72,6 +72,7 @@ EXCEPTIONS = {
     "processes": "runs the user's code, whatever the workload",
     **dict.fromkeys(("groups", "leaders"), "is refused without a protocol that has groups"),
     **dict.fromkeys(("locality", "private_keys"), "changes the keys' numbers, which only groups notice"),
+    **dict.fromkeys(("preloaded", "checker_swaps"), "is off in every earlier scenario, which must not get a warning"),
     "layout": "holds the keys that say how to read a trace, which other workloads refuse",
     **dict.fromkeys((key for key in Scenario.declared() if key.startswith("table")), "says how to read a latency file"),
 }
@@ -120,7 +121,7 @@ def check_changes(kind, names):
     assert ignored_settings(before) == {}
     wrong = {}
     for name in names:
-        value = not getattr(before.workload, name) if CHANGES[name] is None else CHANGES[name]
+        value = CHANGES[name]
         if value in (KINDS[kind].get(name), getattr(before.workload, name, None)):
             continue
         change = {name: value.split(",") if name == "set" else value}

@@ -135,11 +135,11 @@ def test_paths_are_relative_to_the_file(tmp_path: Path) -> None:
 
 def test_a_write_only_workload_includes_swaps() -> None:
     """A swap returns the old value. Without swaps, every write-only history would be trivially linearizable."""
-    assert make_scenario({}).workload.swaps == 0.5
-    assert make_scenario({"workload": {"reads": 0.5}}).workload.swaps == 0.25
-    assert make_scenario({"workload": {"swaps": 0.0}}).workload.swaps == 0.0
-    assert make_scenario({"workload": {"reads": 1.0}}).workload.swaps == 0.0
-    assert make_scenario({"workload": "ycsb-a"}).workload.swaps == 0.0
+    assert make_scenario({}).workload.issued_swaps == 0.5
+    assert make_scenario({"workload": {"reads": 0.5}}).workload.issued_swaps == 0.25
+    assert make_scenario({"workload": {"swaps": 0.0}}).workload.issued_swaps == 0.0
+    assert make_scenario({"workload": {"reads": 1.0}}).workload.issued_swaps == 0.0
+    assert make_scenario({"workload": "ycsb-a"}).workload.issued_swaps == 0.0
 
 
 def test_flags_override_a_file_key_by_key() -> None:

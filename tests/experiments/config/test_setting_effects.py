@@ -241,6 +241,8 @@ COMPARE = [
     ("read_percent", {"read_percent": 30}, share_of(lambda kind, _: kind == "get"), approx(0.3, abs=0.02)),
     ("workload.reads", {"reads": 0.3}, share_of(lambda kind, _: kind == "get"), approx(0.3, abs=0.02)),
     ("workload.swaps", {"reads": 0.3, "swaps": 0.2}, share_of(lambda kind, _: kind == "swap"), approx(0.2, abs=0.02)),
+    ("workload.checker_swaps", {"reads": 0.4, "checker_swaps": True}, share_of(lambda kind, _: kind == "swap"),
+     approx(0.3, abs=0.02)),
     ("workload.keys workload.records", {"keys": "uniform", "records": 50}, lambda c: sorted({*keys(c)}), [*range(50)]),
     ("zipf_constant workload.zipf_constant", {"keys": "zipf", "records": 3, "zipf_constant": 2},
      share_of(lambda _, key: key == 1), approx((1 / 4) / (1 + 1 / 4 + 1 / 9), abs=0.02)),
@@ -253,8 +255,9 @@ COMPARE = [
      approx((1 - 0.7) / 2, abs=0.02)),
     ("size workload.size", {"size": "20KB", "profile": {"disk_mbps": 8.192}}, latency, 40 + 20),
     # The response has 66 + 16 bytes of headers.
-    ("workload.preloaded", {**LEASE_READS, **TEN_KB, "preloaded": True, "profile": {"bandwidth_mbps": 8}}, latency,
-     10 + 0.082),
+    ("workload.preloaded", {**LEASE_READS, **TEN_KB, "preloaded": False, "profile": {"bandwidth_mbps": 8}}, latency,
+     0.082),
+    ("workload.size", {**LEASE_READS, **TEN_KB, "profile": {"bandwidth_mbps": 8}}, latency, 10 + 0.082),
     # The profile. A sends to C first.
     ("profile profile.receive_us", {"profile": {"receive_us": 1000}}, latency, 40 + 3),  # request, entry and vote
     ("profile.send_us", {"profile": {"send_us": 1000}, **QUIET}, latency, 40 + 4),  # two entries, vote and response
