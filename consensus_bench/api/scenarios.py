@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from os import PathLike
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+
+from msgspec.structs import replace
 
 from consensus_bench.api.keywords import plain, with_examples
 from consensus_bench.api.saved_comparisons import taken_by
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
+from consensus_bench.experiments.config.chosen_lengths import chosen_lengths, without_chosen_lengths
 from consensus_bench.experiments.config.fields import Config, Flags
 from consensus_bench.experiments.config.flag_values import options_by_protocol
 from consensus_bench.experiments.config.groups import with_grouped_default
@@ -20,9 +23,10 @@ from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import is_failover
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import is_study
-from consensus_bench.experiments.upgrades.scenarios import has_full_lengths, print_note
+from consensus_bench.experiments.upgrades.scenarios import FORMER_LENGTHS, has_full_lengths, print_note
 
 _C = TypeVar("_C", bound=Config)
+_NEUTRAL_IN_PLAN: Final = ("name", "seeds", "seed", "precision", "protocols", "no_sweeps")
 
 
 class Source(NamedTuple):
@@ -46,17 +50,29 @@ class Source(NamedTuple):
         if kind is Scenario and self.kind != Scenario.command:
             raise ConfigError(f"{self.where or 'scenario'}: is not a comparison; run it with {self.kind}()")
         try:
-            data = taken_by(kind, self.data, overrides) if self.kind == Scenario.command else self.data
+            stated = self.data if self._keeps_lengths(kind, overrides) else without_chosen_lengths(self.data)
+            data = taken_by(kind, stated, overrides) if self.kind == Scenario.command else stated
             source = self._replace(data=dict(kind.from_file(data)))
         except ConfigError as error:
             raise ConfigError(f"{self.where}: {error}") from error
 
         given = source.overridden(overrides, kind)
         settings = kind.of(kind.with_implied(given), self.where)
-        if not isinstance(settings, Scenario) or has_full_lengths(given) or "duration" in self.data:
+        if not isinstance(settings, Scenario) or has_full_lengths(given):
             return settings
-        lengths = shorter_lengths(settings, given)
-        return kind.of({**kind.with_implied(given), **lengths}, self.where) if lengths else settings
+
+        lengths = {} if "duration" in stated else shorter_lengths(settings, given)
+        sized = settings.of({**kind.with_implied(given), **lengths}, self.where) if lengths else settings
+        if given.get(FORMER_LENGTHS):
+            return sized
+        return replace(sized, chosen_lengths=chosen_lengths(sized, given))
+
+    def _keeps_lengths(self, kind: type[Config], overrides: Mapping[str, Any]) -> bool:
+        """Whether the chosen lengths still apply. Of the files that have any, only a plan names no sweeps."""
+        neutral = ("name",) if "load_rates" in self.data else _NEUTRAL_IN_PLAN
+        given = (kind.setting(name) for name, value in overrides.items() if value is not None)
+        is_same = all(each and (each.key in neutral or not each.affects_results) for each in given)
+        return is_same and kind.command == self.kind
 
     def overridden(self, settings: Mapping[str, Any], kind: type[Config] = StudyOptions) -> dict[str, Any]:
         """Return the scenario's data with ``settings`` applied."""

@@ -22,7 +22,8 @@ def test_every_released_manifest_keeps_its_values(release):
     for name in names:
         data = json.loads(files(release)[name])
         manifest = Manifest.of(data)
-        assert (manifest.command, manifest.settings) == (data["command"], data["scenario"])
+        implied = {"topology": "aws-2025"} if manifest.kind == "study" else {}
+        assert (manifest.command, manifest.settings) == (data["command"], implied | data["scenario"])
         assert manifest.kind == data.get("kind", "compare")
         assert len(manifest.code.sha256) == 64
         assert (manifest.live is not None) == ("live" in data)

@@ -43,7 +43,8 @@ def _implied_defaults(scenario: Scenario, command: str, default: Scenario) -> Sc
     # Imported late, because it loads the simulator and the help of several commands needs this module.
     from consensus_bench.experiments.config.run_lengths import shorter_lengths
 
-    default = msgspec.structs.replace(default, duration=scenario.default_duration_s(default.duration))
+    duration = scenario.past_retries_s(scenario.default_duration_s(default.duration))
+    default = msgspec.structs.replace(default, duration=duration)
     default = msgspec.structs.replace(default, warmup=scenario.default_warmup_s(default.warmup))
     if command == scenario.command:
         if scenario.duration == default.duration and shorter_lengths(scenario):

@@ -1,29 +1,39 @@
-"""Shortens the default runs of ``compare`` and ``failover`` within one region (docs/scenarios.md#run-lengths).
+"""Shortens the default runs of ``compare`` and ``failover`` at nearby sites (docs/scenarios.md#run-lengths).
 
-The defaults suit round trips of about 200 ms. Within a region, a closed loop issues as many operations in a fraction
+The defaults suit round trips of about 200 ms. Over shorter ones, a closed loop issues as many operations in a fraction
 of that time. The chosen lengths are ordinary settings, so a saved scenario states them.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from heapq import nsmallest
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import option_value
+from consensus_bench.experiments.config.entries import ProtocolEntry
 from consensus_bench.experiments.config.rates import leader_capacity, longest_round_s
 from consensus_bench.experiments.config.resolve import network_and_entries
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.upgrades.scenarios import FORMER_LENGTHS
 from consensus_bench.simulation.faults.parsing import parse_faults
-from consensus_bench.simulation.profiles import find_profile
+from consensus_bench.simulation.network import Geography
+from consensus_bench.simulation.profiles import Profile, find_profile
 
 _REGION_RTT_MS: Final = 5.0
 """A latency table need not name regions, so sites with at most this round trip count as one."""
 _ROUNDS: Final = 400
 _CLIENTS: Final = 10
-"""Each site is measured for ``_ROUNDS`` rounds of this many clients. Fewer clients need more rounds. More clients need
-no fewer, because a tail builds up over rounds and not over operations."""
+"""Within a region, each site is measured for ``_ROUNDS`` rounds of this many clients. Fewer clients need more rounds.
+More clients need no fewer, because a tail builds up over rounds and not over operations."""
+_ROUNDS_BETWEEN_REGIONS: Final = 100
+"""Here the distances decide, rather than the queues."""
+_SLOWEST_ROUNDS: Final = 3
+"""A generous estimate of the mean latency at the slowest site: to a replica, on to the leader, and to a quorum."""
+_TAIL_SAMPLES: Final = (10, 100, 1000)
+"""A limit on a p90, p99 or p99.9 needs this many operations of its kind at each site, from all seeds together."""
 _SHORTEST_S: Final = 1.5
 _CONFLICT_SHARE: Final = 0.4
 """An automatic conflict level is measured for this share of a main run's time, as at the full lengths."""
@@ -36,19 +46,34 @@ _SHORT_TRIAL: Final = {"warmup": _SHORT_WARMUP_S, "at": 1.0, "settle": 1.0}
 
 def shorter_lengths(scenario: Scenario, given: Mapping[str, Any] = {}) -> dict[str, float]:
     """Return the settings that shorten ``scenario``. ``given`` has those that the user has set."""
-    if "duration" in given or scenario.workload.from_trace:
+    if "duration" in given or scenario.workload.from_trace or scenario.command not in ("compare", "failover"):
         return {}
-    if scenario.command == "compare":
-        return _comparison_lengths(scenario, given)
+    try:
+        geography, entries = network_and_entries(scenario)
+        profile = find_profile(scenario.profile)
+    except ConfigError:  # planning reports it
+        return {}
+    if given.get(FORMER_LENGTHS) and not _is_one_region(scenario, geography):
+        return {}
+
+    round_s = _round_s(scenario, geography, entries, profile)
     if scenario.command == "failover":
-        return _trial_lengths(scenario, given)
-    return {}
+        return _trial_lengths(scenario, given, round_s)
+    return _comparison_lengths(scenario, given, geography, round_s)
 
 
-def _comparison_lengths(scenario: Scenario, given: Mapping[str, Any]) -> dict[str, float]:
+def _is_one_region(scenario: Scenario, geography: Geography) -> bool:
+    longest_rtt_ms = 2 * max(map(max, geography.one_way_ns)) / 1e6
+    return round(longest_rtt_ms, 3) <= max(_REGION_RTT_MS, scenario.zone_rtt_ms)
+
+
+def _comparison_lengths(
+    scenario: Scenario, given: Mapping[str, Any], geography: Geography, round_s: float
+) -> dict[str, float]:
     workload = scenario.workload
-    round_s = _round_s(scenario)
-    rounds = _ROUNDS * max(1, _CLIENTS / workload.clients)
+    rounds: float = _ROUNDS_BETWEEN_REGIONS
+    if _is_one_region(scenario, geography):
+        rounds = _ROUNDS * max(1, _CLIENTS / workload.clients)
     measured_s = max(_SHORTEST_S, round(rounds * round_s, 1))
     usual = Scenario()
     if measured_s >= usual.duration - usual.warmup:
@@ -59,35 +84,46 @@ def _comparison_lengths(scenario: Scenario, given: Mapping[str, Any]) -> dict[st
         share = _CONFLICT_SHARE if scenario.conflict_levels == "auto" else 1.0
         lengths["conflict_duration"] = round(scenario.sweep_warmup + share * measured_s, 2)
 
+    if not given.get(FORMER_LENGTHS):
+        measured_s = max(measured_s, round(_rounds_for_tails(scenario, geography) * round_s, 1))
     has_events = scenario.faults or scenario.nemesis is not None or scenario.processes
-    if not (has_events or workload.rate or scenario.min_distance_km):  # the best sites would be far apart
+    is_full = has_events or workload.rate or measured_s >= usual.duration - usual.warmup
+    if not (is_full or scenario.min_distance_km):  # the best sites would be far apart
         keeps_warmup = "warmup" in given or round_s > _NEARBY_ROUND_S
         lengths["warmup"] = scenario.warmup if keeps_warmup else _SHORT_WARMUP_S
         lengths["duration"] = round(lengths["warmup"] + measured_s, 2)
     return {key: seconds for key, seconds in lengths.items() if key not in given and seconds < getattr(scenario, key)}
 
 
-def _trial_lengths(scenario: Scenario, given: Mapping[str, Any]) -> dict[str, float]:
+def _rounds_for_tails(scenario: Scenario, geography: Geography) -> float:
+    """Return the rounds that give reads and writes every percentile for which the full length may have the samples."""
+    workload = scenario.workload
+    clients = workload.clients * len(scenario.seeds)
+    writes = 1 - workload.reads
+    shares = [share for share in (1, workload.reads, writes) if share]
+    needed_per_client = [samples / share / clients for samples in _TAIL_SAMPLES for share in shares]
+
+    # At best, a read takes no time, and a write waits only for the two nearest replicas.
+    delays_ns = geography.one_way_ns
+    rtts_ns = ([delays_ns[a][b] + delays_ns[b][a] for b in geography.replicas] for a in geography.clients)
+    write_s = max(max(nsmallest(2, each)) for each in rtts_ns) / 1e9
+    cycle_s = writes * write_s + workload.think_ms / 1000
+    reachable = [count for count in needed_per_client if count * cycle_s <= scenario.duration]
+    return _SLOWEST_ROUNDS * max(reachable, default=0)
+
+
+def _trial_lengths(scenario: Scenario, given: Mapping[str, Any], round_s: float) -> dict[str, float]:
     """Only a replica that stops is noticed within a known time."""
     has_own_start = any(fault.at for fault in parse_faults(given.get("faults", ())))
     is_timed = has_own_start or given.get("background") or any(key in given for key in _SHORT_TRIAL)
     only_stops = all(fault.stops and not (fault.duration or fault.when or fault.every) for fault in scenario.faults)
-    if is_timed or not only_stops or scenario.workload.rate or _round_s(scenario) > _NEARBY_ROUND_S:
+    if is_timed or not only_stops or scenario.workload.rate or round_s > _NEARBY_ROUND_S:
         return {}
     return dict(_SHORT_TRIAL)
 
 
-def _round_s(scenario: Scenario) -> float:
-    """Estimate the time of a client's round. It is infinite across regions, and if a rare event could be missed."""
-    try:
-        geography, entries = network_and_entries(scenario)
-        profile = find_profile(scenario.profile)
-    except ConfigError:  # planning reports it
-        return math.inf
-    longest_rtt_ms = 2 * max(map(max, geography.one_way_ns)) / 1e6
-    if round(longest_rtt_ms, 3) > max(_REGION_RTT_MS, scenario.zone_rtt_ms):
-        return math.inf
-
+def _round_s(scenario: Scenario, geography: Geography, entries: Sequence[ProtocolEntry], profile: Profile) -> float:
+    """Estimate the time of a client's round. It is infinite if a rare event could be missed."""
     options = [entry.all_options(len(geography.replicas)) for entry in entries]
 
     def any_has(name: str) -> bool:

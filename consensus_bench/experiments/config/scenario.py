@@ -26,8 +26,9 @@ from consensus_bench.experiments.config.setting_names import expand_shorthands
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY as DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.site_timeouts import flattened
 from consensus_bench.experiments.config.toml import load_toml, to_toml
-from consensus_bench.experiments.config.trial_length import extra_s, first_election_s
+from consensus_bench.experiments.config.trial_length import ends_after_retry_s, extra_s, first_election_s
 from consensus_bench.experiments.upgrades.scenarios import (
+    FORMER_LENGTHS,
     print_note,
     recorded_options,
     upgrade_scenario,
@@ -148,8 +149,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "are added.", "PERCENT", "Runs", accepts="float | str", parse=flag_values.percent,
         fixed="does not affect a run")] = 0.0
     duration: Annotated[float, Setting(
-        "Set the simulated time of each run, including the warm-up. With faults, the default grows with the election "
-        "and client timeouts. Without this setting, runs within one region are shortened.", "SECONDS", "Runs",
+        "Set the simulated time of each run, including the warm-up. With faults, the default grows with their start "
+        "and with the timeouts. Without this setting, runs at nearby sites are shortened.", "SECONDS", "Runs",
         common=True, above=0, most=MAX_DURATION_S, always_saved=True)] = 16.0
     warmup: Annotated[float, Setting(
         "Exclude this much simulated time from the measurements. An open loop starts halfway through it.", "SECONDS",
@@ -207,6 +208,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, shared.OUT] = ""
     limits: Annotated[tuple[str, ...], shared.LIMITS] = ()
+    chosen_lengths: dict[str, float] = msgspec.field(default_factory=dict)
+    """The lengths that the command chose itself. This is a record for the saved scenario, and not a setting."""
 
     shorthands: ClassVar[tuple[Setting, ...]] = (
         Setting("Run this many clients per site, each with one operation in flight.", "COUNT", "Load", common=True,
@@ -247,6 +250,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     @classmethod
     def from_values(cls, values: dict[str, Any]) -> Self:
         values = without_version(values)
+        has_former_lengths = values.pop(FORMER_LENGTHS, False)
         defaults = values.pop("defaults", {})
         _require_tables(defaults, "defaults")
         values = _with_flat_options(values, cls.__struct_fields__)
@@ -257,6 +261,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
         if "duration" not in values:
             scenario = replace(scenario, duration=scenario.default_duration_s(scenario.duration))
+            if not has_former_lengths:
+                scenario = replace(scenario, duration=scenario.past_retries_s(scenario.duration))
             if scenario.workload.keys == "trace" and 0 <= scenario.warmup < MAX_DURATION_S:
                 scenario.workload.validate()
                 scenario = replace(scenario, duration=scenario.trace_duration())
@@ -310,6 +316,12 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
             return default_s
         usual_ms = type(self)().client_timeout_ms
         return default_s + math.ceil(extra_s(self.protocols, self.options, self.client_timeout_ms, usual_ms))
+
+    def past_retries_s(self, default_s: float) -> float:
+        """Extend the default ``duration`` of a comparison, so that it shows how clients fare after they retry."""
+        if self.command != Scenario.command:
+            return default_s
+        return max([default_s, *ends_after_retry_s(self.faults, self.client_timeout_ms, default_s)])
 
     def default_warmup_s(self, default_s: float) -> float:
         """The ``warmup`` unless one is given. It covers a first election, unless it would hide a fault or most of the

@@ -1,7 +1,8 @@
-"""How much longer a run with faults must be if its timeouts exceed those for which the default duration was chosen."""
+"""How much longer a run with faults must be than the default, given its timeouts and when the faults begin."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
@@ -11,6 +12,7 @@ import msgspec
 from consensus_bench.contract import ConfigError, Options
 from consensus_bench.contract.registry import find_protocol, parse_options, parsed, split_entry
 from consensus_bench.experiments.config.site_timeouts import BY_REPLICA, by_site
+from consensus_bench.simulation.faults.kinds import Fault, InstantaneousFault
 
 USUAL_ELECTION_MS: Final = Options().election_timeout_ms[1]
 DISABLED_MS: Final = 600_000
@@ -19,6 +21,7 @@ _ELECTIONS: Final = 8
 """The delay of the fault, its detection, and repeated split votes."""
 _RETRIES: Final = 4
 """A client may try each replica of a failed minority."""
+_AFTER_RETRY_S: Final = 5
 
 
 def extra_s(
@@ -27,6 +30,18 @@ def extra_s(
     """Return the time to add for all protocols alike. The settings need not be valid yet."""
     elections_ms = [_excess(ms, USUAL_ELECTION_MS) for ms in _longest_elections_ms(protocols, options)]
     return (_ELECTIONS * max(elections_ms, default=0) + _RETRIES * _excess(client_ms, usual_client_ms)) / 1000
+
+
+def ends_after_retry_s(faults: Iterable[Fault], client_ms: float, duration_s: float) -> Iterator[float]:
+    """Yield the earliest end of a run for each fault that begins within ``duration_s`` and outlasts the timeout."""
+    if not 0 < client_ms <= DISABLED_MS:
+        return
+    for fault in faults:
+        with suppress(ConfigError):  # validation reports it
+            start_s = (fault.time_ns("at") + fault.time_ns("after")) / 1e9
+            lasts_ms = fault.time_ns("duration") / 1e6 or math.inf
+            if start_s < duration_s and lasts_ms >= client_ms and not isinstance(fault, InstantaneousFault):
+                yield float(math.ceil(start_s + client_ms / 1000) + _AFTER_RETRY_S)
 
 
 def first_election_s(protocols: Iterable[str], options: Mapping[str, Mapping[str, Any]]) -> float:

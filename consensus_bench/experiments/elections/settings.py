@@ -13,7 +13,7 @@ from consensus_bench.experiments.config import shared_settings as shared
 from consensus_bench.experiments.config.conditions import ZONES, has_zones
 from consensus_bench.experiments.config.fields import Config, Setting
 from consensus_bench.experiments.config.flag_values import names, range_ms, settings_of
-from consensus_bench.experiments.upgrades.scenarios import former_presets, recorded_options
+from consensus_bench.experiments.upgrades.scenarios import for_elections, former_presets, recorded_options
 
 MAX_TRIALS: Final = 10_000_000
 DEFAULT_ONE_WAY: Final = "uniform:30,40"
@@ -95,6 +95,7 @@ class Elections(Config, frozen=True, kw_only=True):
 
     @classmethod
     def from_values(cls, values: dict[str, Any]) -> Self:
+        values = for_elections(values)
         given = values.get("protocol", "raft")
         protocols = names("--protocol", given) if isinstance(given, str | list | tuple) else []
         if len(protocols) != 1 or not isinstance(protocols[0], str):

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.chosen_lengths import CHOSEN_LENGTHS
 from consensus_bench.experiments.config.fields import Config, Setting
 from consensus_bench.experiments.config.flag_values import split_assignment
 from consensus_bench.experiments.config.scenario import Scenario
@@ -17,6 +18,7 @@ from consensus_bench.experiments.config.setting_names import expand_shorthands
 from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.throughput.settings import Throughput
+from consensus_bench.experiments.upgrades.scenarios import for_elections
 
 SETTINGS: Final[dict[str, type[Config]]] = {each.command: each for each in (Scenario, Throughput, Failover, Elections)}
 """The settings type of each kind of experiment that a study can run."""
@@ -115,7 +117,7 @@ class StudyOptions(Config, frozen=True, kw_only=True):
     def from_file(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:
         if "dask" in data:  # an untrusted file could otherwise send the user's code and data to any host
             raise ConfigError("dask cannot be set in a file; use --dask")
-        return data
+        return {key: value for key, value in data.items() if key != CHOSEN_LENGTHS}
 
     @classmethod
     def from_values(cls, values: dict[str, Any]) -> Self:
@@ -128,6 +130,8 @@ class StudyOptions(Config, frozen=True, kw_only=True):
         for other, settings in _OWN_SETTINGS.items():
             if other != kind and (foreign := [name for name in settings if name in values]):
                 raise ConfigError(f'{foreign[0]}: a study with {other} settings requires kind = "{other}"')
+        if kind == "elections":
+            values = for_elections(values)
         if kind == "elections" and "election_timeout_ms" in values:
             values["election_timeout"] = values.pop("election_timeout_ms")
         study = super().from_values({**own, "data": values})

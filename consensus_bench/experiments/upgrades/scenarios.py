@@ -46,6 +46,8 @@ shortens the default runs within one region. Version 10 has the defaults of rele
 _LAST_WITH_FULL_LENGTHS: Final = 8
 _FORMER_TOPOLOGY: Final = "aws-2025"
 """The default up to version 9, whose studies and elections did not record it."""
+FORMER_LENGTHS: Final = "former_lengths"
+"""This key selects the default lengths of version 9. A study saves it, because its combinations' lengths may differ."""
 
 _ALWAYS_SAVED: Final = {
     "client_sites",
@@ -91,6 +93,7 @@ def without_version(data: Mapping[str, Any]) -> dict[str, Any]:
         found = with_former_trials(found)
     if version <= 9:
         found = with_topology(found, _FORMER_TOPOLOGY)
+        found = _with_former_lengths(found)
         found = _with_former_presets(found, implied_defaults(version))
     if version <= 2:
         found = _from_version_2(found)
@@ -134,6 +137,27 @@ def with_recorded_topology(manifest: Mapping[str, Any]) -> dict[str, Any]:
     kind = manifest.get("kind")
     may_omit = scenario and kind in ("study", "elections")
     return with_topology(scenario, _FORMER_TOPOLOGY, kind) if may_omit else dict(scenario)
+
+
+def _with_former_lengths(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Add ``FORMER_LENGTHS`` if it can matter. A study is never shortened, so only its faults do."""
+    tables = setting_tables(data)
+    given = {key for table in tables for key in table}
+    if len(tables) == 1:
+        matters = data.get("kind") not in ("throughput", "elections")
+    else:
+        matters = data.get("kind") in (None, "compare", "study") and not given.isdisjoint(("fault", "faults"))
+    return {**data, FORMER_LENGTHS: True} if matters and "duration" not in given else dict(data)
+
+
+def for_elections(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Remove what the upgrade added to a file without a ``kind``, which it took for a comparison."""
+    if FORMER_LENGTHS not in data:
+        return dict(data)
+    added = {FORMER_LENGTHS, "workload"}
+    if not any("sites" in table for table in setting_tables(data)):
+        added.add("topology")
+    return {key: value for key, value in data.items() if key not in added}
 
 
 def with_former_trials(data: Mapping[str, Any]) -> dict[str, Any]:
@@ -331,6 +355,7 @@ def upgraded(
     found = _from_version_3(with_current_profile(with_former_trials(found)))
     found = with_topology(found, _FORMER_TOPOLOGY)
     found = with_former_responses(found)
+    found = _with_former_lengths(found)
     found["defaults"] = FORMER_DEFAULTS[release]
     return found, used and f"was saved by release 0.1.0 ({release}) and uses that release's defaults: {used}"
 

@@ -153,11 +153,11 @@ def test_invalid_settings_are_rejected_in_one_line(changes: dict[str, Any], mess
 def test_epaxos_bound_and_floor() -> None:
     """With three replicas, EPaxos' latency and the lower bound for any protocol both equal the RTT to the nearest peer.
 
-    From us-east-1, that is (64.419 + 64.031) / 2 ms to us-west-2.
+    From us-east-1, that is (64.419 + 64.031) / 2 - 3.3 ms to us-west-2.
     """
     found = {b.site: b for b in bounds(prepare(small(protocols=["epaxos"])))}
-    assert found["us-east-1"].bound_ms == pytest.approx(64.225)
-    assert found["us-east-1"].floor_ms == pytest.approx(64.225)
+    assert found["us-east-1"].bound_ms == pytest.approx(60.925)
+    assert found["us-east-1"].floor_ms == pytest.approx(60.925)
 
 
 def test_there_is_no_closed_form_for_a_user_protocol_or_unknown_leader() -> None:
@@ -178,7 +178,7 @@ def test_a_smaller_phase_2_quorum_lowers_the_bound() -> None:
 
 
 def test_flexible_quorums_lower_the_floor() -> None:
-    """With a quorum of two, the leader waits only for us-west-2 (64.225 ms). A majority would take 69.7 ms."""
+    """With a quorum of two, the leader waits only for us-west-2 (60.925 ms). A majority would take 66.4 ms."""
     found = bounds(
         prepare(
             small(
@@ -190,7 +190,7 @@ def test_flexible_quorums_lower_the_floor() -> None:
         )
     )
     at_leader = next(b for b in found if b.site == "us-east-1")
-    assert at_leader.bound_ms == at_leader.floor_ms == pytest.approx(64.225)
+    assert at_leader.bound_ms == at_leader.floor_ms == pytest.approx(60.925)
     assert all(b.bound_ms is not None and b.bound_ms >= b.floor_ms for b in found)
 
 

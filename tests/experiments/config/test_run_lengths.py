@@ -6,13 +6,17 @@ import pytest
 from four_sites import setup_with
 from pytest import approx
 
+from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan, rate_of
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
+from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.experiments.study.spec import prepare_study
 
 DISK = {"base": "zero", "fsync_ms": 1}
 ZONES = {"sites": ["Virginia:3"], "zone_rtt": 3, "profile": DISK}
@@ -42,21 +46,77 @@ def lengths(scenario):
         ({"conflict_levels": [5]}, (2.5, 0.5, 2.5)),
         ({"no_sweeps": True}, (2.5, 0.5, 16)),
         ({"rate": 100}, (16, 1, 1.3)),
-        ({"faults": ["crash:leader@10"]}, (16, 1, 1.3)),
+        ({"faults": ["crash:leader@10"]}, (25, 1, 1.3)),
         ({"nemesis": "safe"}, (16, 1, 1.3)),
         ({"processes": ["own.py:process"]}, (16, 1, 1.3)),
         ({"duration": 16}, FULL),
         ({"leader": "none"}, (16, 3, 16)),
         ({"profile": {"fsync_percentiles_ms": {"p50": 1, "p99": 2, "max": 2000}}}, FULL),
         ({"options": {"raft": {"snapshot_every": 50_000}}}, FULL),
-        ({"client_sites": ["Tokyo"]}, FULL),
-        ({"sites": ["Frankfurt", "London", "Paris"]}, FULL),
-        ({"sites": ["Virginia:2", "Ohio"], "clients": 100}, FULL),
-        ({"sites": ["Virginia", "Ohio", "Oregon"], "clients": 500}, FULL),
+        ({"client_sites": ["Singapore"]}, FULL),
+        ({"read_percent": 90}, (5.5, 0.5, 1.3)),  # 30 clients need 333 operations each, of up to 3 rounds
+        ({"read_percent": 10}, (5.5, 0.5, 1.3)),
+        ({"read_percent": 90, "runs": 1}, (16, 1, 1.3)),
+        ({"read_percent": 100}, (2.5, 0.5, 1.3)),
     ],
 )
 def test_a_comparison_is_measured_for_400_rounds(changes, expected):
     assert lengths(settings(**changes)) == expected
+
+
+@pytest.fixture
+def regions(tmp_path):
+    """Three regions at which a round takes 40 ms."""
+    table = tmp_path / "regions.csv"
+    table.write_text("source,destination,rtt_ms\nA,B,38\nA,C,38\nB,C,38\n")
+    return {"topology": str(table), "sites": ["A", "B", "C"]}
+
+
+@pytest.mark.parametrize(
+    ("changes", "measured_s"),
+    [
+        ({}, 4),
+        ({"clients": 500}, 4),
+        ({"clients": 2, "runs": 15}, 4),
+        ({"read_percent": 50}, 8),
+        ({"runs": 1}, 12),
+        ({"clients": 1}, 15),  # 3 x 375 operations just have a p99.9
+        ({"clients": 2, "runs": 1}, 6),  # 2 x 375 operations have only a p99
+    ],
+)
+def test_between_regions_100_rounds_suffice_unless_a_tail_needs_more(changes, measured_s, regions):
+    assert lengths(settings(**regions, **changes)) == (1 + measured_s, 1, 2.1)
+
+
+def test_the_default_comparison_keeps_its_lengths():
+    assert lengths(read_scenario(None).settings(Scenario, {})) == FULL
+
+
+@pytest.mark.parametrize(
+    ("faults", "timeout_ms", "duration"),
+    [
+        (["crash:follower@6"], 10_000, 21),
+        (["crash:follower@2", "partition:leader|*@7.5"], 10_000, 23),
+        (["pause:leader@3+12"], 10_000, 18),
+        (["crash:follower@12"], 3000, 20),
+        (["crash:follower@6"], 3000, 16),
+        (["crash:follower@6+2"], 10_000, 16),
+        (["hand-over:follower@6"], 10_000, 16),
+        (["crash:follower@6"], 1e9, 16),
+    ],
+)
+def test_a_run_continues_for_5_s_after_the_retry_that_a_fault_causes(faults, timeout_ms, duration):
+    assert settings(faults=faults, client_timeout=timeout_ms).duration == duration
+
+
+@pytest.mark.parametrize(("version", "durations"), [(9, {16}), (10, {19, 21})])
+def test_a_study_waits_for_the_retry_unless_it_is_older(version, durations, tmp_path):
+    file = tmp_path / "study.toml"
+    file.write_text(f'version = {version}\nseeds = 1\nfaults = ["crash:follower@6"]\nvary."fault.at_ms" = [4000, 6000]')
+    for _ in ("as written", "as saved"):
+        study = prepare_study(read_scenario(file).settings(StudyOptions, {}).data)
+        assert {run.work.scenario.duration for run in study.runs.values()} == durations
+        file.write_text(scenario_toml(study.identity()))
 
 
 def test_a_trace_is_replayed_in_full(tmp_path):
@@ -71,7 +131,8 @@ def test_a_trace_is_replayed_in_full(tmp_path):
         ({}, (0.5, 1, 1)),
         ({"faults": ["pause:leader"]}, (0.5, 1, 1)),
         ({"zone_rtt": 30}, (1, 2, 2)),
-        ({"sites": ["Virginia:2", "Ohio"]}, (1, 2, 2)),
+        ({"sites": ["Virginia:2", "Ohio"]}, (0.5, 1, 1)),
+        ({"sites": ["Virginia:2", "Oregon"]}, (1, 2, 2)),
         ({"rate": 100}, (1, 2, 2)),
         ({"at": 3}, (1, 3, 2)),
         ({"faults": ["crash:leader@2"]}, (1, 2, 2)),
@@ -97,11 +158,53 @@ def test_an_earlier_file_keeps_the_lengths_that_it_does_not_state(version, tmp_p
     assert settings(file=file, faults=["crash:leader@5"], election_timeout=(2000, 3000)).duration == 24
 
 
-def test_a_current_file_is_shortened_once(tmp_path):
-    file = tmp_path / "new.toml"
+def saved(scenario, folder, **edits):
+    file = folder / "saved.toml"
+    file.write_text(scenario_toml(scenario.identity() | {"chosen_lengths": scenario.chosen_lengths} | edits))
+    return read_scenario(file)
+
+
+def test_a_file_of_version_9_keeps_its_rules(tmp_path, regions):
+    file = tmp_path / "old.toml"
     file.write_text("version = 9")
-    file.write_text(scenario_toml(settings(file=file).identity()))
-    assert lengths(settings(file=file, zone_rtt=1)) == (2.5, 0.5, 1.3)
+    assert lengths(settings(file=file, **regions)) == FULL
+    assert lengths(settings(file=file, read_percent=90)) == (2.5, 0.5, 1.3)
+    assert settings(file=file, faults=["crash:follower@6"]).duration == 16
+    assert lengths(saved(settings(file=file), tmp_path).settings(Scenario, {"zone_rtt": 1})) == (2.5, 0.5, 1.3)
+    assert read_scenario(file).settings(Elections, {}).topology is None
+
+
+@pytest.mark.parametrize("kind", [Scenario, Failover])
+@pytest.mark.parametrize("original", [{}, {"zone_rtt": 200}, {"duration": 12}, {"faults": ["crash:leader@6"]}])
+@pytest.mark.parametrize(
+    "flag", [{}, {"faults": ["deaf-leader@5"]}, {"sites": ["Ohio", "Paris", "Tokyo"]}, {"zone_rtt": 1}, {"duration": 9}]
+)
+def test_a_saved_scenario_with_a_flag_runs_like_the_command_with_it(kind, original, flag, tmp_path):
+    repeated = saved(settings(kind, **original), tmp_path).settings(kind, flag)
+    direct = settings(kind, **original | flag)
+    assert (repeated.identity(), repeated.chosen_lengths) == (direct.identity(), direct.chosen_lengths)
+
+
+def test_a_length_that_the_user_wrote_is_not_chosen_again(tmp_path):
+    assert saved(settings(), tmp_path, duration=7.0).settings(Scenario, {"zone_rtt": 1}).duration == 7
+    timed = saved(settings(Failover, faults=["crash:leader@2"]), tmp_path)
+    assert timed.settings(Failover, {"zone_rtt": 1}).faults[0].time_ns("at") == 2e9
+
+
+def test_a_plans_lengths_hold_for_other_runs_but_not_for_a_fault(tmp_path):
+    file = tmp_path / "plan.toml"
+    file.write_text("version = 10\nrate = 5\nduration = 600\nchosen_lengths.duration = 600")
+    assert read_scenario(file).settings(Scenario, {"runs": 1, "no_sweeps": True}).duration == 600
+    assert read_scenario(file).settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
+    assert read_scenario(file).settings(Failover, {}).duration == 20
+
+
+def test_a_run_saves_which_lengths_it_chose(tmp_path):
+    brief = {"protocols": ["raft"], "runs": 1, "no_sweeps": True, "rate": 2, "jobs": 1, "out": tmp_path}
+    run_experiment("compare", None, ZONES | brief)
+    source = read_scenario(tmp_path / "scenario.toml")
+    assert source.settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
+    assert source.settings(StudyOptions, {}).data.keys().isdisjoint({"duration", "chosen_lengths"})
 
 
 @pytest.mark.parametrize(
@@ -120,7 +223,7 @@ def test_the_recorded_command_repeats_the_lengths(kind, changes):
     words = shlex.split(command_line(scenario, kind.command, kind()))
     flags = {flag[2:].replace("-", "_"): value for flag, value in zip(words[2::2], words[3::2], strict=True)}
     numbers = flags.keys() & {"duration", "warmup", "conflict_duration", "at", "settle", "rate"}
-    assert settings(kind, **{name: float(flags[name]) for name in numbers}) == scenario
+    assert settings(kind, **{name: float(flags[name]) for name in numbers}).identity() == scenario.identity()
 
 
 @pytest.mark.parametrize(("reads", "at_a_ms", "at_b_ms"), [("log", 40, 80), ("lease", 10, 50), ("local", 10, 20)])

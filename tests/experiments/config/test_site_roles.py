@@ -72,7 +72,7 @@ def test_the_best_leader_and_its_quorum_are_those_of_the_voters(roles):
 
 def test_a_throughput_probe_without_a_first_leader_starts_with_a_full_voter():
     for roles, leader in (({"witnesses": "Frankfurt"}, 0), ({"preferred_leaders": "Tokyo"}, 4)):
-        setup = setup_of(**USERS_IN_FRANKFURT, leader="none", **roles)
+        setup = setup_of(**USERS_IN_FRANKFURT, topology="aws-2025", leader="none", **roles)
         assert Search(setup, setup.entries[0], 1, "unbatched").settings(100).first_leader == leader
 
 
