@@ -79,7 +79,7 @@ def timeout_clauses(
     down = f"{with_verb(waiting, 'is', 'are')} down for {span_of([medians[name] for name in waiting])}"
     clause = f"{down}, {timeout_part([waits_ms[name] for name in waiting if name in waits_ms], timeout_ms)}"
 
-    elected = [name for name in waiting if name in elections_ms]
+    elected = [name for name in waiting if elections_ms.get(name, math.inf) < medians[name]]
     if not elected:
         return [clause]
     subject = with_verb(elected, "has", "have")

@@ -192,7 +192,7 @@ def test_a_verdict_on_downtime_says_what_was_timed():
 def test_a_wait_for_the_client_timeout_comes_with_the_time_to_a_new_leader():
     both = downtime(3000, 3000, left_out=dict.fromkeys("ab", "client timeout"))
     waits = "a and b are down for 3.0 s, partly because of the client timeout"
-    assert timeout_clauses(both, {}) == [waits]
+    assert timeout_clauses(both, {}) == timeout_clauses(both, {"a": 4700}) == [waits]
     assert timeout_clauses(both, {"a": 1100}) == [f"{waits}, although a has a new leader after 1.1 s"]
     assert timeout_clauses(both, {"a": 1100, "b": 1100}) == [f"{waits}, although they have a new leader after 1.1 s"]
     assert timeout_clauses(downtime(3000, 3000), {"a": 1100}) == []
