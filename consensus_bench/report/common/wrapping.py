@@ -6,19 +6,19 @@ import re
 import textwrap
 from typing import Final
 
-_LONGEST_WHOLE_WORD: Final = 24
-"""A line widens for a word of up to this length, such as a host name. A longer one would crowd out the chart."""
+_BREAKS: Final = re.compile(r"(\s+|(?<=[^\W\d]{2}[-.])(?=[^\W\d]{2}))")
+"""Spaces, and the end of a hyphen or dot between letters. A whole host name would crowd out its chart."""
 
 
 def wrapped(label: str, width: int, max_lines: int | None = None) -> str:
     """Wrap ``label``. A line that continues a word without a hyphen is indented, so that ``one_line`` can join it."""
-    longest = max(map(len, re.split(r"\s|(?<=-)", label)))
-    width = max(width, min(longest, _LONGEST_WHOLE_WORD))
+    wrapper = textwrap.TextWrapper(width, max_lines=max_lines)
+    wrapper.wordsep_re = _BREAKS
 
     lines = []
     rest = label
     indent = ""
-    for line in textwrap.wrap(label, width, max_lines=max_lines):
+    for line in wrapper.wrap(label):
         lines.append(indent + line)
         _, _, rest = rest.partition(line)
         splits_word = rest[:1].strip() and not re.search(r"\w-$", line)

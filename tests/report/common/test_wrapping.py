@@ -20,9 +20,9 @@ def test_wrapping_is_reversible_and_keeps_lines_short(name):
     for width in range(4, 25):
         label = wrapped(name, width)
         assert one_line(label) == name
-        assert max(map(len, label.splitlines())) <= 25
+        assert max(map(len, label.splitlines())) <= width + 1
 
 
-def test_a_host_name_stays_whole_and_words_wrap():
-    assert wrapped("etcd0.fra.example.net", 14) == "etcd0.fra.example.net"
+def test_a_host_name_breaks_at_a_dot():
+    assert wrapped("etcd0.fra.example.net", 14) == "etcd0.fra.\n example.net"
     assert wrapped("Northern Virginia a", 14) == "Northern\nVirginia a"
