@@ -55,7 +55,7 @@ class ReadBatch(State):
         if self.count + 1 >= self.size:
             self.close(ctx)
             return True
-        if not self.count:
+        if not self.count or not self.wait_ns:  # a zero delay ends with the CPU's work, which this read has prolonged
             ctx.set_timer(self.timer, self.wait_ns)
         self.count += 1
         return False
