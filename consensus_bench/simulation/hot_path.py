@@ -1028,7 +1028,11 @@ class SimulatorContext(Context):
     # --- snapshots of the state machine -------------------------------------------------------------------------------
 
     def take_snapshot(self, position: int) -> None:
-        self._send_to_self(self._visible_ns(), self.snapshot_at(position))
+        self.deliver_snapshot(self.snapshot_at(position))
+
+    def deliver_snapshot(self, message: Any) -> None:
+        """Hand this replica a ``message`` with its own snapshot, once the commits that it covers have taken effect."""
+        self._send_to_self(self._visible_ns(), message)
 
     def snapshot_at(self, position: int) -> Snapshot:
         """Return a checked snapshot of the state machine."""

@@ -10,8 +10,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
 
 from consensus_bench.contract import Ballot, Cluster, Command, Context, Message, QuorumSizes, Snapshot, TimerName, ns
-from consensus_bench.contract.state import slots
 from consensus_bench.contract.options import option_value
+from consensus_bench.contract.state import slots
 from consensus_bench.protocols.common.batching import ReadBatch
 from consensus_bench.protocols.common.health import Measure, Report
 from consensus_bench.protocols.common.peers import MAX_PENALTY_NS, PeerRanking, Probe, ProbeReply

@@ -15,9 +15,9 @@ would remain leader forever. It therefore steps down if a phase-2 quorum or its 
 minimum election timeout. It checks at every heartbeat and, on stepping down, asks another replica to campaign. The
 cluster then does not also have to wait for an election timeout.
 
-While the leader's disk is stalled, the other acceptors can choose its proposals, but its client responses wait for the
-disk. The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected
-during the stall, because a ballot must be durable before Prepare is sent.
+While the leader's disk is stalled, the other acceptors can choose its proposals. Without ``respond_on_quorum``, its
+client responses wait for the disk, so it tells its successor which may be outstanding. The old leader cannot be
+re-elected during the stall, because a ballot must be durable before Prepare is sent.
 """
 
 from __future__ import annotations

@@ -10,9 +10,9 @@ would remain leader forever. It therefore steps down if a majority or its own di
 election timeout. It checks at every heartbeat and, on stepping down, asks the most up-to-date active follower to
 campaign, so that the cluster does not also have to wait for an election timeout.
 
-While the leader's disk is stalled, the followers can commit its entries, but its client responses wait for the disk.
-The leader therefore tells its successor which responses are outstanding. The old leader cannot be re-elected during the
-stall, because a candidate's term must be durable before it requests votes.
+While the leader's disk is stalled, the followers can commit its entries. Without ``respond_on_quorum``, its client
+responses wait for the disk, so it tells its successor which may be outstanding. The old leader cannot be re-elected
+during the stall, because a candidate's term must be durable before it requests votes.
 """
 
 from __future__ import annotations

@@ -257,7 +257,7 @@ class Member(Context):
         self._ctx.reply(command, message, after)
 
     def take_snapshot(self, position: int) -> None:
-        self._ctx.send(self._me, InGroup(self.group, self._ctx.snapshot_at(position), 0))
+        self._ctx.deliver_snapshot(InGroup(self.group, self._ctx.snapshot_at(position), 0))
 
     def install(self, snapshot: Snapshot) -> None:
         self._ctx.install(snapshot)

@@ -169,7 +169,7 @@ def test_a_preempted_leader_does_not_disrupt_its_successor() -> None:
 
 def stalled_leader_disk(protocol: type[Any]) -> None:
     """The disk of leader 0 stalls. The others choose A, but the response waits for the disk."""
-    network = Network(protocol, first_leader=0, pre_vote=True, check_quorum=True)
+    network = Network(protocol, first_leader=0, pre_vote=True, check_quorum=True, respond_on_quorum=False)
     network.exchange()
     network.stalled_disks.add(0)
     network.submit(0, A)

@@ -247,7 +247,7 @@ def unreachable_transferee(protocol: type[Raft]) -> None:
 
 def stalled_leader_disk(protocol: type[Raft]) -> None:
     """The disk of leader 0 stalls. The followers commit A, but the response waits for the disk."""
-    network = RaftNetwork(protocol)
+    network = RaftNetwork(protocol, respond_on_quorum=False)
     network.elect(0)
     network.stalled_disks.add(0)
     network.submit(0, A)
