@@ -104,8 +104,8 @@ lasts until the end of the run.
 
 Followers cannot detect a leader whose disk has stalled or that cannot receive, because its heartbeats still arrive.
 The leader therefore checks that its disk and a quorum have responded within the minimum election timeout (1 s).
-Otherwise it steps down and transfers leadership, so no follower has to time out. The next leader responds to the
-commands that were committed during the stall. etcd makes no such transfer; use the protocol `raft-etcd` to predict
+Otherwise it steps down and transfers leadership, so no follower has to time out. During a stall, it responds to
+the commands that a majority of the others have on disk. etcd does neither; use the protocol `raft-etcd` to predict
 etcd's downtime.
 
 EPaxos has no leader, so the fault hits the replica at the site of the other protocols' leader. The surviving sites
