@@ -1,15 +1,17 @@
-"""Says how real implementations of EPaxos differ, where a verdict favours its model (docs/validation.md)."""
+"""Says how real implementations differ, where a verdict favours the model (docs/validation.md)."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Final
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
 
+from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.throughput.contention import hot_write_share, quorum_round_ms
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.decision import Decision
+from consensus_bench.simulation.faults.targets import parse_selector
 
 _STALLING_WRITES: Final = 15
 """The writes to one key per quorum round trip from which the published order stalls: 140/s at the default sites."""
@@ -69,6 +71,18 @@ def failover_caveats(manifest: Manifest, decision: Decision) -> tuple[str, ...]:
     if manifest.live or not has_conflicts or not any(_is_epaxos(manifest, name) for name in serving):
         return ()
     return ("In three real EPaxos implementations, a stalled hot key could stop other keys.",)
+
+
+def leader_disk_caveats(manifest: Manifest, decision: Decision, faults: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
+    """Say if an unbeaten protocol responds without its leader's disk, which one of the ``faults`` slows or stalls."""
+    on_disks = [fault for fault in faults if fault.get("kind") in ("slow-fsync", "stalling-disk")]
+    targets = [parse_selector(fault["target"]) for fault in on_disks]
+    for name in decision.tiers[0] if decision.tiers else manifest.protocols:
+        is_hit = any(each.role == "leader" or each.sites == (manifest.leaders.get(name),) for each in targets)
+        skips_disk = option_value(manifest.options_of(name), "respond_on_quorum", False)
+        if is_hit and skips_disk and name not in manifest.leaderless:
+            return ("Responding without the leader's disk is a best case: etcd and hashicorp/raft wait for it.",)
+    return ()
 
 
 def _is_epaxos(manifest: Manifest, protocol: str) -> bool:

@@ -1,0 +1,33 @@
+"""A verdict that rests on responding without the leader's disk says so, and no other does."""
+
+import msgspec
+import pytest
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.answers.real_code import leader_disk_caveats
+from consensus_bench.report.winners.decision import Decision
+from consensus_bench.simulation.faults.parsing import parse_fault
+
+MANIFEST = Manifest(
+    protocols=["raft", "raft-etcd", "epaxos"],
+    options={name: {"respond_on_quorum": name != "raft-etcd"} for name in ("raft", "raft-etcd", "epaxos")},
+    leaders={"raft": "a", "raft-etcd": "a", "epaxos": None},
+    leaderless=["epaxos"],
+)
+
+
+@pytest.mark.parametrize(
+    ("fault", "winner", "is_stated"),
+    [
+        ("stalling-disk:leader@1", "raft", True),
+        ("slow-fsync:a@1", "raft", True),
+        ("slow-fsync:b@1", "raft", False),
+        ("slow-fsync:all@1", "raft", False),
+        ("crash:leader@1", "raft", False),
+        ("stalling-disk:leader@1", "raft-etcd", False),
+        ("stalling-disk:leader@1", "epaxos", False),
+    ],
+)
+def test_the_caveat(fault, winner, is_stated):
+    decision = Decision(kind="win", tiers=((winner,), tuple(name for name in MANIFEST.protocols if name != winner)))
+    assert bool(leader_disk_caveats(MANIFEST, decision, [msgspec.to_builtins(parse_fault(fault))])) == is_stated
