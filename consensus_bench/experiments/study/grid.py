@@ -167,6 +167,24 @@ def _one_each(point: Mapping[str, Any]) -> dict[str, Any]:
     return {key: _one_each(value) if isinstance(value, Mapping) else [value] for key, value in point.items()}
 
 
+def follows(listed: Sequence[Point], key: str, others: Iterable[str]) -> bool:
+    """Whether ``key`` changes only together with the ``others`` in the ``listed`` points."""
+    if not listed or key not in listed[0]:
+        return False
+    leading = [other for other in others if other in listed[0] and other != key]
+    pairs = {(tuple(point[other] for other in leading), point[key]) for point in listed}
+    return bool(leading) and len(pairs) == len(dict(pairs))
+
+
+def independent_keys(keys: Sequence[str], listed: Sequence[Point]) -> list[str]:
+    """Return the ``keys`` that identify a combination. Of those that change together, the first remains."""
+    kept = [*keys]
+    for key in reversed(keys):
+        if follows(listed, key, kept):
+            kept.remove(key)
+    return kept
+
+
 def combinations(vary: Mapping[str, Sequence[Value]], listed: Sequence[Point], sample: int = 0) -> Iterator[Point]:
     """Yield the Cartesian product of ``vary`` and the ``listed`` points, or a random subset of size ``sample``.
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final, TypeAlias
 
+from msgspec.structs import replace
+
 from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK, Cost
 from consensus_bench.experiments.throughput.search import BUSY, LATENCY_TARGET, NO_LOAD, NOT_SATURATED, UNEXPLAINED
 from consensus_bench.report.answers.answer import names_of
@@ -43,6 +45,12 @@ def short_causes(maxima: _Maxima, operation: str = "operation", led: Collection[
     return [f"{clause}." for clause in cause_clauses(maxima, operation, led)]
 
 
+def short_limits(maxima: _Maxima) -> list[str]:
+    """Like ``short_causes``, without the costs, which differ at each combination of a study."""
+    unknown = {"bytes_per_op": None, "bottleneck_us_per_op": None}
+    return short_causes({name: replace(each, cost=replace(each.cost, **unknown)) for name, each in maxima.items()})
+
+
 def cause_clauses(maxima: _Maxima, operation: str = "operation", led: Collection[str] = ()) -> Iterator[str]:
     """Yield one clause per bottleneck, with what an ``operation``, such as "unbatched write", costs there.
 
@@ -61,6 +69,11 @@ def cause_clauses(maxima: _Maxima, operation: str = "operation", led: Collection
 def _resource(maximum: ExplainedMaximum) -> str:
     if maximum.resource == LATENCY_TARGET and maximum.is_light_load:
         return _BARELY_MET if maximum.capacity.ops else _NEVER_MET
+    return with_capacity(maximum)
+
+
+def with_capacity(maximum: ExplainedMaximum) -> str:
+    """Name the bottleneck, as in "network (980 Mbit/s)"."""
     capacity = _capacity(maximum.cost)
     return f"{maximum.resource} ({capacity})" if capacity else maximum.resource
 

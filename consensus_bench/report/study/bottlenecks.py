@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from consensus_bench.report.answers.bottlenecks import cause_clauses, cost_text, fault_clauses
+from consensus_bench.report.answers.bottlenecks import cause_clauses, cost_text, fault_clauses, with_capacity
 from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima
 from consensus_bench.report.frames import split_by
 from consensus_bench.report.memo import remembered
@@ -24,7 +24,7 @@ def bottleneck_cells(study: StudyValues) -> dict[Any, str]:
     cells = {}
     for point, maxima in maxima_of(study).items():
         for protocol, each in maxima.items():
-            where = f"{each.resource} at {each.site}" if each.site else each.resource
+            where = with_capacity(each) + (f" at {each.site}" if each.site else "")
             cells[*point, protocol] = ": ".join(filter(None, (where, cost_text(each))))
     return cells
 

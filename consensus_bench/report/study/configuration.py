@@ -21,7 +21,7 @@ from consensus_bench.experiments.study.settings import SETTINGS
 from consensus_bench.report.common.conditions import FAULT_SETTINGS, election_timeouts, fault_lines
 from consensus_bench.report.common.formatting import joined, plural
 from consensus_bench.report.common.page import Table
-from consensus_bench.report.common.scenario_rows import scenario_rows, setting_text
+from consensus_bench.report.common.scenario_rows import is_size, scenario_rows, setting_text, size_text
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.study.query import LOAD_SETTINGS, cluster_of, varied_columns
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, find_profile, profile_names
@@ -53,7 +53,7 @@ def configuration(manifest: AnyManifest, results: Frame) -> Table:
         fixed.pop("leader", None)
     rows = [
         ["command", manifest.command],
-        *([f"{key} (varied)", _abridged(values)] for key, values in varied.items()),
+        *([f"{key} (varied)", _abridged(key, values)] for key, values in varied.items()),
         *sites,
         *scenario_rows(fixed),
         ["version", manifest.code.version],
@@ -120,7 +120,8 @@ def changed_settings(manifest: Manifest, varied: Sequence[str]) -> list[str]:
     return [in_flag_terms.get(key, f"{key.removeprefix('workload.')}={value}") for key, value in rows]
 
 
-def _abridged(values: list[Any]) -> str:
+def _abridged(key: str, values: list[Any]) -> str:
+    values = [size_text(each) if is_size(key) and isinstance(each, int) else each for each in values]
     if len(values) <= _MAX_VALUES:
         return setting_text(values)
     return f"{setting_text([*values[:3], '…', values[-1]])} ({len(values):,} values)"

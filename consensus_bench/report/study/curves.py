@@ -24,7 +24,7 @@ from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, error_bars
 from consensus_bench.report.common.formatting import display_name, filled, joined
-from consensus_bench.report.common.scenario_rows import setting_text
+from consensus_bench.report.common.scenario_rows import is_size, setting_text
 from consensus_bench.report.common.style import (
     BOUND,
     DASHES,
@@ -84,7 +84,8 @@ class PlotSpec(msgspec.Struct, frozen=True):
     baseline protocol: the other protocols' values are divided by its value for the same seed.
     ``qualifiers`` says how a column combines the sites, where that is not as in the reports. ``scores`` has the measure
     behind each name that stands for a column of ``scores``. ``saturated`` lists each line and x at which the latency is
-    unbounded, and drawn at the level ``top_label``. ``names`` replaces the usual words for a column.
+    unbounded, and drawn at the level ``top_label``. ``names`` replaces the usual words for a column. ``by_mean`` keeps
+    the mean of the runs even if they have outages.
     """
 
     x: str
@@ -99,6 +100,7 @@ class PlotSpec(msgspec.Struct, frozen=True):
     saturated: frozenset[tuple[Line, Any]] = frozenset()
     names: Mapping[str, str] = {}
     top_label: str = "saturated"
+    by_mean: bool = False
 
     @property
     def column(self) -> str:
@@ -215,7 +217,7 @@ class Curves(NamedTuple):
     @property
     def medians(self) -> bool:
         """Whether points are medians over the runs."""
-        return uses_medians(self.spec.column, self.outages)
+        return uses_medians(self.spec.column, self.outages and not self.spec.by_mean)
 
     @property
     def _has_several_runs(self) -> bool:
@@ -402,7 +404,7 @@ class Curves(NamedTuple):
         if names:
             format_names(axes, len(names))
         elif values:
-            format_numbers(axes, values)
+            format_numbers(axes, values, are_sizes=is_size(spec.x))
         if axes.get_xscale() == "log" and x_name not in labels:
             axes.set_xlabel(f"{axes.get_xlabel()} (log scale)")
 

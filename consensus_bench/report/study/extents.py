@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import groupby
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.common.formatting import joined
-from consensus_bench.report.common.scenario_rows import setting_text
+from consensus_bench.report.common.notes import Note, as_notes
+from consensus_bench.report.common.scenario_rows import is_size, setting_text, size_text
 
 _Point: TypeAlias = tuple[Any, ...]
 _Names: TypeAlias = tuple[str, ...]
@@ -20,7 +21,6 @@ _UNITS: Final = {
     "locality": ("%", " locality"),
     "rate": ("ops/s", ""),
     "clients": ("clients", " per site"),
-    "size": ("bytes", " per value"),
     "replicas": ("replicas", ""),
     "fault.delay_ms": ("ms", " of added delay"),
     "profile.fsync_ms": ("ms", " per fsync"),
@@ -55,10 +55,29 @@ class Grid(NamedTuple):
         return f"{clause}; elsewhere, it depends on {joined(others)}" if is_partial else clause
 
     def where(self, points: Collection[_Point]) -> str:
-        """Describe some of the points, as a suffix."""
-        extents, is_partial = self._extents(dict.fromkeys(points, ("",)))
-        extent = self._count(len(points)) if is_partial or len(extents) > 1 else extents[0][1]
-        return f" {extent}".rstrip()
+        """Describe some of the points, as a suffix: by a setting that selects them, or else by their number."""
+        for axis in (self.axis, *range(len(self.keys))):
+            values = {point[axis] for point in points}
+            if sum(point[axis] in values for point in self.points) == len(points):
+                extents, _ = self._replace(axis=axis)._extents(dict.fromkeys(points, ("",)))
+                return f" {' or '.join(extent for _, extent in extents)}".rstrip()
+        return f" {self._count(len(points))}"
+
+    def stated(self, sentences: Mapping[_Point, Iterable[str]]) -> list[str]:
+        """Give each of the points' ``sentences`` once, and say where it holds unless it does everywhere."""
+        found: dict[str, set[_Point]] = {}
+        for point, own in sentences.items():
+            for sentence in own:
+                found.setdefault(sentence, set()).add(point)
+        return [self._limited(sentence, points) for sentence, points in found.items()]
+
+    def _limited(self, sentence: str, points: Collection[_Point]) -> str:
+        if len(points) == len(self.points):
+            return sentence
+        where = self.where(points).strip()
+        [note] = as_notes([sentence])
+        fact = f"{where[0].upper()}{where[1:]}: {note.fact}"
+        return Note(fact, note.advice, note.kind) if isinstance(sentence, Note) else fact
 
     def _extents(self, outcomes: Mapping[_Point, _Names]) -> tuple[list[tuple[_Names, str]], bool]:
         """Return each outcome with its extent, and whether that omits values at which other settings matter."""
@@ -93,7 +112,7 @@ class Grid(NamedTuple):
         if not is_number(values[0]):
             return f"with {f'{key} = ' if is_first else ''}{' or '.join(map(setting_text, values))}"
 
-        low, high = f"{values[0]:,.9g}", f"{values[-1]:,.9g}"
+        low, high = (size_text(each) if is_size(key) else f"{each:,.9g}" for each in (values[0], values[-1]))
         opening = "with"
         if len(values) == 1:
             amount = low

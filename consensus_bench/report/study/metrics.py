@@ -22,7 +22,7 @@ def higher_is_better(column: str) -> bool:
 
 
 def uses_medians(column: str, outages: bool) -> bool:
-    """Whether the median combines the runs, as it does if they have ``outages``.
+    """Whether the median combines the runs, as it does in trials of ``outages``.
 
     Counts, such as failed operations, always use the mean, because a median would hide rare failures.
     """

@@ -30,24 +30,25 @@ _UNLIKE: Final = {
     "library": "a library runs",
     "batches alone": "batch_size is set",
 }
-_MAX_NAMED: Final = 2
 
 
 def unranked_notes(study: StudyValues) -> Iterator[str]:
     """Say which protocols are not ranked, how often, and why."""
-    cases: dict[tuple[Reason, tuple[str, ...]], int] = {}
-    for left_out in study.left_out.values():
+    cases: dict[tuple[Reason, tuple[str, ...]], list[Combination]] = {}
+    for point, left_out in (study.left_out | {at: each.left_out for at, each in study.decisions.items()}).items():
         for reason in dict.fromkeys(left_out.values()):
             names = tuple(name for name in left_out if left_out[name] == reason)
-            cases[reason, names] = cases.get((reason, names), 0) + 1
+            cases.setdefault((reason, names), []).append(point)
 
-    for (reason, names), count in cases.items():
-        where = f" in {plural(count, 'combination')}"
+    for (reason, names), points in cases.items():
+        where = study.grid.where(points)
         if reason in _UNLIKE:
             yield f"The protocols are not comparable{where}: {_UNLIKE[reason]} only under {names_of(names)}."
         elif reason in _REASONS:
             yield from not_ranked(names, _REASONS[reason], where)
-        elif reason == "responds early":  # the summary explains the others
+        elif reason == "client timeout":
+            yield condition(f"The client timeout sets the result of {names_of(names)}{where}.")
+        elif reason == "responds early":  # ``trial_notes`` explains the others
             yield from (responds_early(name, where) for name in names)
 
 
@@ -114,6 +115,8 @@ def evidence_notes(study: StudyValues) -> Iterator[str]:
         yield one_seed_note(study.standings.values())
     if study.kind == "throughput" and is_ranked and "low_ops" not in rows:
         yield "This folder is from an earlier release, so its ranking ignores the uncertainty of the fitted costs."
+    if study.kind == "study" and study.recorded.shares is None and "sites_mean_ms" not in rows:
+        yield "This folder is from an earlier release, so its means ignore the varied weights of the client sites."
     if study.kind == "failover" and "other_sites_ms" not in rows:
         yield "This folder is from an earlier release, so its downtime includes the client timeout at a crashed site."
 
@@ -125,7 +128,5 @@ def evidence_notes(study: StudyValues) -> Iterator[str]:
     if "all_up_to_date" in rows and rows["all_up_to_date"].eq(0).any():
         lagging = rows[rows["all_up_to_date"].eq(0)]
         points = [*lagging[study.keys].drop_duplicates().itertuples(index=False, name=None)]
-        named = "; ".join(conditions(study.keys, point).removeprefix(", ") for point in points[:_MAX_NAMED])
-        more = f"; {len(points) - _MAX_NAMED} more in the column all_up_to_date" if len(points) > _MAX_NAMED else ""
         names = names_of(lagging["protocol"].unique())
-        yield f"At the maximum throughput, replicas fall behind under {names} ({named}{more})."
+        yield f"At the maximum throughput, replicas fall behind under {names}{study.grid.where(points)}."

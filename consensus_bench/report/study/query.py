@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.experiments.config.resolve import topology_of
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.scenario import Scenario, parse_size
 from consensus_bench.experiments.metrics.by_kind import prefixed, split_kind, variants
 from consensus_bench.experiments.metrics.definition import is_open_gap
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN, RESPONDS_EARLY
@@ -22,6 +22,7 @@ from consensus_bench.experiments.metrics.weighted import WEIGHTED
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.fault_keys import fault_keys
+from consensus_bench.experiments.study.grid import follows
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.upgrades.folders import this_release
@@ -34,6 +35,7 @@ from consensus_bench.report.common.caveats import (
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, joined, percent, under_each
 from consensus_bench.report.common.notes import Note
+from consensus_bench.report.common.scenario_rows import is_size
 from consensus_bench.report.frames import Frame, Series, records
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
 from consensus_bench.report.study.extents import is_number
@@ -79,7 +81,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     study = StudyRuns(path)
     frame = study.results
     keys = [*study.varied]
-    if "fault" in frame and "fault" not in keys and not fault_keys(keys):
+    if "fault" in frame and {"fault", "faults"}.isdisjoint(keys) and not fault_keys(keys):
         keys.append("fault")
     if not spec.y:
         measured = (name for name in _MAIN_METRICS if name in frame and frame[name].count())
@@ -91,21 +93,22 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
         frame = _with_site_values(frame)
     scores = {_plotted_name(study, name): each for name, each in study.scored.items()}
     derived = {name: scores[name] for name in (spec.x, spec.y) if name in scores and name not in frame}
-    spec = replace(spec, scores=derived, names=study.axis_names)
+    spec = replace(spec, scores=derived, names=study.axis_names, by_mean="metric" in frame)
     frame = frame.assign(**{name: _score(study, frame, each, spec.site) for name, each in spec.scores.items()})
     _validate(frame, keys, spec, [*scores])
     if "metric" in frame:
         frame = frame[frame["metric"] == spec.metric]
     for key, value in spec.where.items():
         texts = frame[key].map(value_text)
-        if value_text(value) not in {*texts}:
+        wanted = value_text(parse_size(value) if is_size(key) and isinstance(value, str) else value)
+        if wanted not in {*texts}:
             known = [*texts.unique()]
             choices = ", ".join(known if len(known) <= _MAX_CHOICES else [*known[:_MAX_CHOICES], "..."])
             raise ConfigError(f"--where {key}={value}: no run has this value; choose from {choices}")
-        frame = frame[texts == value_text(value)]
+        frame = frame[texts == wanted]
 
     columns = () if spec.site else [name for name in (spec.y, spec.x) if name not in spec.scores]
-    departures = {column: each for column in columns if (each := _departure(column, frame, manifest))}
+    departures = {column: each for column in columns if (each := _departure(column, frame))}
     spec = replace(spec, qualifiers={column: each.qualifier for column, each in departures.items()})
     if spec.x in keys:
         found = _curves(folder, manifest, frame, keys, spec)
@@ -173,7 +176,7 @@ def _with_site_values(frame: Frame) -> Frame:
     return frame
 
 
-def _departure(column: str, frame: Frame, manifest: Manifest) -> _Departure | None:
+def _departure(column: str, frame: Frame) -> _Departure | None:
     """Say how ``column`` differs from the reports' statistic in the row for all sites, if it does."""
     if len({*frame.get("site", ())} - {"ALL"}) < 2:
         return None
@@ -182,15 +185,12 @@ def _departure(column: str, frame: Frame, manifest: Manifest) -> _Departure | No
         headline = "other_sites_ms" if "other_sites_ms" in frame else "the worst-hit site, which --site can select"
         note = f"{column} counts only the time in which no site is served; reports lead with {headline}"
         return _Departure("all sites at once", note)
-    if plain in WEIGHTED and manifest.shares is None:
-        note = f"{column} weights the sites by their shares; these vary in this study, so its report does not"
-        return _Departure("", note)
     if plain not in _PERCENTILES:
         return None
 
     note = f"{column} counts each operation once, which favours the fast sites in a closed loop"
     weighted = prefixed(kind, f"sites_{plain}")
-    if weighted in frame and frame[weighted].count() and manifest.shares is not None:
+    if weighted in frame and frame[weighted].count():
         note += f"; reports show {weighted}"
     return _Departure("weighted by operation", note)
 
@@ -242,11 +242,17 @@ def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence
     outages = has_outage(frame)
     frame = frame.fillna({"recovered_ms": math.inf, "recovered90_ms": math.inf})  # never recovered
     averaged = "site" in frame and not spec.site and split_kind(spec.y)[1] == AVERAGED
+    by_own_shares = prefixed(split_kind(spec.y)[0], f"sites_{AVERAGED}")
+    if averaged and manifest.shares is None and by_own_shares in frame:
+        frame = frame.assign(**{spec.y: frame[by_own_shares]})
+        averaged = False
     if "site" in frame:
         frame = frame if averaged else frame[frame["site"] == (spec.site or "ALL")]
     if not len(frame):
         raise ConfigError(f"{folder}: no run matches site '{spec.site or 'ALL'}' and {dict(spec.where)}")
     unfixed = [key for key in axes_among(frame, keys) if key not in (spec.x, spec.by) and frame[key].nunique() > 1]
+    listed = manifest.settings.get("points", ())
+    unfixed = [key for key in unfixed if not follows(listed, key, [spec.x, spec.by, *spec.where])]
     if unfixed:
         example = f"--where {unfixed[0]}={value_text(frame[unfixed[0]].iloc[0])}"
         raise ConfigError(f"{unfixed[0]} varies too: select a value, as in {example}, or use --by {unfixed[0]}")

@@ -14,12 +14,12 @@ from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixe
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.fault_keys import fault_keys
+from consensus_bench.experiments.study.grid import Point, independent_keys
+from consensus_bench.experiments.study.shared_setup import own_manifests
 from consensus_bench.experiments.study.tasks import TOLERATED_COLUMN
-from consensus_bench.report.common.caveats import (
-    NOT_SATURATED,
-    has_outage,
-)
+from consensus_bench.report.common.caveats import NOT_SATURATED, has_outage
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.released_terms import in_released_terms
@@ -37,7 +37,8 @@ from consensus_bench.simulation.faults.parsing import fault_line, parse_fault, p
 class StudyRuns(Folder):
     """A study's folder. ``results`` is its table, and ``varied`` lists the varied settings.
 
-    ``keys`` are those that identify a combination: a duration that only follows the rate is not among them.
+    ``keys`` are those that identify a combination, and ``shown`` adds those that follow them in the ``listed`` points.
+    A duration that only follows the rate is in neither.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -46,14 +47,30 @@ class StudyRuns(Folder):
         rows = self.results
         self.kind = self.recorded.scenario.kind or "study"
         self.varied = varied_columns(rows)
-        if "fault" in rows and "fault" not in self.varied and _has_several_faults(rows, self.varied):
+        if "fault" in rows and {"fault", "faults"}.isdisjoint(self.varied) and _has_several_faults(rows, self.varied):
             self.varied.append("fault")
-        self.keys = axes_among(rows, self.varied)
+        self.listed: list[Point] = self.recorded.settings.get("points", [])
+        self.shown = axes_among(rows, self.varied)
+        self.keys = independent_keys(self.shown, self.listed)
         self.points: list[Combination] = [*rows[self.keys].drop_duplicates().itertuples(index=False, name=None)]
         self.has_target = bool(self.recorded.settings.get("slo")) or any(key.startswith("slo") for key in self.varied)
         self.protocols: list[str] = list(rows["protocol"].unique())
         self.outages = has_outage(rows)
         self.measures = measures_of(self.kind, rows, self.recorded.leaderless)
+
+    @cached_property
+    def settings_at(self) -> dict[Combination, dict[str, Any]]:
+        """The values of the ``shown`` settings, by combination."""
+        rows = self.results[self.shown].drop_duplicates().itertuples(index=False, name=None)
+        return {point: dict(zip(self.shown, row, strict=True)) for point, row in zip(self.points, rows, strict=True)}
+
+    @cached_property
+    def manifests(self) -> dict[Combination, Manifest]:
+        """The manifest that the command would write, by combination. Empty for a release up to 0.10.0."""
+        keys = [key for key in self.keys if key in varied_columns(self.results)]  # one command runs several faults
+        stored = own_manifests(self.manifest.get("setup", {}), "compare" if self.kind == "study" else self.kind)
+        found = {tuple(map(where.get, keys)): own for where, own in stored}
+        return {point: found[point[: len(keys)]] for point in self.points if point[: len(keys)] in found}
 
     @property
     def headline(self) -> Measure:
@@ -95,6 +112,9 @@ class StudyRuns(Folder):
 
     def by_run(self, measure: Measure, keys: Sequence[str] = ()) -> Series:
         """Return one value per combination, protocol and seed. ``keys`` replaces ``self.keys`` in the index."""
+        column = self.weighted(measure.column)
+        if measure.sites == "mean" and self.recorded.shares is None and column != measure.column:
+            measure = measure._replace(sites="ALL")  # each run has stored the mean by its own shares
         rows = self._rows(measure)
         by = [*(keys or self.keys), "protocol", "seed"]
         if measure.sites == "mean":
@@ -102,19 +122,19 @@ class StudyRuns(Folder):
             return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
         if measure.sites == "max":
             rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
-        groups = rows.groupby(by, sort=False)[self.weighted(measure.column)]
+        groups = rows.groupby(by, sort=False)[column]
         return groups.max() if measure.sites == "max" else groups.first()
 
     def weighted(self, column: str) -> str:
-        """Return the column in which the sites count by their shares, if the study has it and does not vary them."""
+        """Return the column in which the sites count by their shares, if the study has it."""
         kind, _, statistic = column.partition("_")
         weighted = prefixed(kind, f"sites_{statistic}") if kind in OPERATION_KINDS else f"sites_{column}"
         is_stored = weighted in self.results and self.results[weighted].count() > 0
-        return weighted if is_stored and self.recorded.shares is not None else column
+        return weighted if is_stored else column
 
     def centre(self, measure: Measure) -> str:
         """Return how the seeds are combined."""
-        return "median" if uses_medians(measure.column, self.outages) else "mean"
+        return "median" if uses_medians(measure.column, self.kind == "failover") else "mean"
 
     def too_short(self, measure: Measure) -> set[Any]:
         """Return each combination and protocol whose value is infinite only because its runs were too short."""

@@ -11,20 +11,18 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.fault_keys import fault_keys, fields_by_key, given_faults
-from consensus_bench.experiments.study.grid import has_local_reads
-from consensus_bench.report.common.cluster_lines import read_lines, target_lines, voter_lines
-from consensus_bench.report.common.conditions import run_lines
+from consensus_bench.report.common.cluster_lines import cluster_lines, read_lines, target_lines
+from consensus_bench.report.common.conditions import machine_lines, run_lines
 from consensus_bench.report.common.election_setup import election_setup
 from consensus_bench.report.common.fault_names import fault_heading
 from consensus_bench.report.common.formatting import Places, joined, plural
-from consensus_bench.report.common.groups import spread_lines
 from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.roles import role_lines
 from consensus_bench.report.study.configuration import replica_lines, study_setup
+from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.runs import StudyRuns
 from consensus_bench.simulation.faults.kinds import Fault
 from consensus_bench.simulation.faults.parsing import fault_line
-from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
 STALE_READS: Final = "Local reads (reads=local) may be stale; their latency is not that of linearizable reads."
 _TIMEOUTS: Final = {"election_timeout_ms", "replica_timeouts_ms"}
@@ -33,13 +31,12 @@ _FAULTS: Final = {"fault", "faults", "background", "nemesis"}
 
 def setup_lines(study: StudyRuns) -> list[str]:
     """State the sites, the load, the faults and the read modes, and then what varies."""
-    heading = f"Study of {joined(study.keys or [study.kind])}; {plural(study.results['seed'].nunique(), 'seed')}"
-    stale = [STALE_READS] if has_local_reads(study.recorded.settings) else []
+    heading = f"Study of {joined(study.shown or [study.kind])}; {plural(study.results['seed'].nunique(), 'seed')}"
     stored = study.manifest.get("setup")
     if not stored:  # a release up to 0.8.0
         places = [] if study.kind == "elections" else replica_lines(study.recorded, study.results)
         settings = study_setup(heading, study.recorded, study.varied, study.folder)
-        return [" ".join(["Simulated.", *places, settings]), *role_lines(study.recorded), *stale]
+        return [" ".join(["Simulated.", *places, settings]), *role_lines(study.recorded)]
     if study.kind == "elections":
         return [f"Simulated: {election_setup(Manifest.of(stored))}", f"{heading}."]
 
@@ -48,9 +45,8 @@ def setup_lines(study: StudyRuns) -> list[str]:
     sites, *others = run_lines(shared, load=_varied_load(study, stored), has_faults=has_faults)
     if not shared.sites:
         sites = " ".join([sites, *replica_lines(study.recorded, study.results)])
-    reads = [] if "reads" in stored["varied_options"] else read_lines(shared)
     others[1:1] = _tested_fault(study, shared)  # after the load
-    others += [*_cluster(study, shared), *reads, *stale, *target_lines(shared)]
+    others += [*_cluster(study, shared), *_leader(study, shared), *target_lines(shared)]
     return [sites, *others, f"{heading}."]
 
 
@@ -68,23 +64,16 @@ def shared_manifest(study: StudyRuns) -> Manifest:
     scenario = dict(stored["scenario"])
     if "name" not in stored["profile"]:
         scenario.pop("profile", None)
+    if {"nemesis", "nemesis.kinds"} & {*study.varied}:
+        scenario.pop("nemesis", None)
 
     hidden = _TIMEOUTS if _TIMEOUTS & {*stored["varied_options"]} else set()
     options = {
         label: {name: value for name, value in own.items() if name not in hidden}
         for label, own in stored["options"].items()
     }
-    return Manifest.of(
-        {
-            "kind": "compare" if study.kind == "study" else study.kind,
-            "client_sites": stored.get("sites", []),
-            **stored,
-            "scenario": scenario,
-            "workload": workload,
-            "options": options,
-            "profile": {"name": DEFAULT_PROFILE, **stored["profile"]},
-        }
-    )
+    defaults = {"kind": "compare" if study.kind == "study" else study.kind, "client_sites": stored.get("sites", [])}
+    return Manifest.of(defaults | stored | {"scenario": scenario, "workload": workload, "options": options})
 
 
 def _varied_load(study: StudyRuns, stored: Mapping[str, Any]) -> str:
@@ -123,18 +112,27 @@ def _varied_fault(fault: Fault, study: StudyRuns) -> str:
 
 
 def _cluster(study: StudyRuns, shared: Manifest) -> list[str]:
+    """Give each combination's ``cluster_lines``. The table names the machines and the matrix if they vary."""
+    lines = {
+        point: [line for line in cluster_lines(own) if line not in machine_lines(own)]
+        for point, own in study.manifests.items()
+    }
+    if lines:
+        return [*machine_lines(shared), *Grid(study.keys, 0, study.points).stated(lines)]
+
     has_fixed_roles = shared.sites and shared.roles.keys() == study.recorded.roles.keys()
-    lines = [*role_lines(shared), *voter_lines(shared)] if has_fixed_roles else role_lines(study.recorded)
-    leader = shared.settings.get("leader", "best") if shared.has_leader else "best"
-    if leader not in ("best", "none") and not shared.sites:  # otherwise the list of sites marks it
-        lines.append(f"Leader: {leader}.")
-    return [*lines, *_moving_leader(study, shared), *spread_lines(shared)]
+    unknown = read_lines(shared) if "reads" in study.manifest["setup"]["varied_options"] else []
+    known = shared if has_fixed_roles else replace(shared, sites=[], roles=study.recorded.roles)
+    return [line for line in cluster_lines(known) if line not in unknown]
 
 
-def _moving_leader(study: StudyRuns, shared: Manifest) -> list[str]:
-    """Say if the best leader depends on the combination. A fault at the leader then hits other users, too."""
+def _leader(study: StudyRuns, shared: Manifest) -> list[str]:
+    """Name the leader if no list of sites marks it. If it moves, a fault at the leader hits other users, too."""
+    leader = shared.settings.get("leader", "none") if shared.has_leader else "none"
+    if leader not in ("best", "none") and not shared.sites:
+        return [f"Leader: {leader}."]
     sites = study.manifest["setup"].get("leader_sites", ())
-    if shared.settings.get("leader") != "best" or {*sites} <= {*shared.leaders.values()}:
+    if leader != "best" or len(sites) < 2 or {*sites} <= {*shared.leaders.values()}:
         return []
     cities = joined(map(Places(shared).city, sites), "or")
     return [condition(f"The leader varies too: {cities}.", "To keep it fixed, add --leader.")]

@@ -101,7 +101,7 @@ def _cell_of(point: Combination, keys: Sequence[str], ticks: Mapping[str, Sequen
 
 def _draw_axes(axes: Any, study: StudyValues, ticks: Mapping[str, Sequence[tuple[Any, ...]]]) -> None:
     for axis, (key, values), most in zip((axes.xaxis, axes.yaxis), ticks.items(), _MAX_TICKS, strict=True):
-        labels = tick_labels(values, most)
+        labels = tick_labels(values, most, [key])
         axis.set_ticks([*labels], labels.values())
         axis.set_label_text(_axis_label(study, key))
     names = [label.get_text() for label in axes.get_xticklabels()]

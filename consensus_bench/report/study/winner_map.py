@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import textwrap
 from collections.abc import Collection, Iterable, Sequence
+from itertools import repeat
 from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -62,8 +63,8 @@ def winner_map(found: Rankings, protocols: Sequence[str], unclear: Collection[Co
     image = np.ones((len(rows), len(columns), 3))
     for (x, y), cell in cells.items():
         image[y, x] = cell.colour
-    row_labels = tick_labels(rows, _MAX_ROWS)
-    column_labels = tick_labels(columns, _MAX_LABELLED_COLUMNS)
+    row_labels = tick_labels(rows, _MAX_ROWS, found.others)
+    column_labels = tick_labels(columns, _MAX_LABELLED_COLUMNS, [found.keys[found.axis]])
     row_inches = max(_ROW_INCHES, 0.15 * max(label.count("\n") + 1 for label in row_labels.values()))
     is_upright = len(column_labels) * max(map(len, column_labels.values())) > 32
     height = 0.8 + 0.2 * len(colours) + max(1.3, row_inches * len(row_labels))
@@ -92,10 +93,11 @@ def ordered(values: Iterable[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
     return line
 
 
-def tick_labels(values: Sequence[tuple[Any, ...]], most: int) -> dict[int, str]:
-    """Label at most ``most`` evenly spaced positions."""
+def tick_labels(values: Sequence[tuple[Any, ...]], most: int, keys: Sequence[str] = ()) -> dict[int, str]:
+    """Label at most ``most`` evenly spaced positions. ``keys`` names the settings."""
+    names = keys or repeat("")
     return {
-        number: textwrap.fill(" / ".join(map(value_words, values[number])), _LABEL_CHARACTERS, max_lines=4)
+        number: textwrap.fill(" / ".join(map(value_words, values[number], names)), _LABEL_CHARACTERS, max_lines=4)
         for number in range(0, len(values), math.ceil(len(values) / most))
     }
 

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Final
 
+from consensus_bench.report.common.scenario_rows import size_text
+
 _LOG_RATIO: Final = 50
 _CHARACTERS: Final = 40
 """About this many digits fit along the axis."""
@@ -14,7 +16,7 @@ _USABLE_WIDTH: Final = 0.95
 """The share of the axes' width that is left for names after the gaps between them."""
 
 
-def format_numbers(axes: Any, values: Sequence[float]) -> None:
+def format_numbers(axes: Any, values: Sequence[float], *, are_sizes: bool = False) -> None:
     """Use a log scale if the values span orders of magnitude, and a tick per value if there is room."""
     places = sorted(values)
     if 0 < _LOG_RATIO * places[0] <= places[-1]:
@@ -26,10 +28,10 @@ def format_numbers(axes: Any, values: Sequence[float]) -> None:
         axes.locator_params(axis="x", nbins=6, integer=all(value % 1 == 0 for value in values))
     axes.xaxis.set_major_formatter("{x:,.9g}")
 
-    digits = max(len(f"{value:,.9g}") for value in values)
+    digits = max(len(size_text(value) if are_sizes else f"{value:,.9g}") for value in values)
     least_step = (digits + 0.5) / _CHARACTERS * (places[-1] - places[0])
     if all(high - low >= least_step for low, high in pairwise(places)):
-        axes.set_xticks(sorted(values))
+        axes.set_xticks(sorted(values), [*map(size_text, sorted(values))] if are_sizes else None)
 
 
 def format_names(axes: Any, count: int) -> None:

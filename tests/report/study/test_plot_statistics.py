@@ -64,10 +64,10 @@ def test_a_study_with_one_client_site_needs_no_note(tmp_path):
     assert consensus_bench.plot(study(tmp_path, ["Ohio"]), "clients", y="p50_ms").findings() == []
 
 
-def test_with_varied_weights_the_report_has_the_other_percentile(tmp_path):
-    study(tmp_path, weights_vary=True)
-    [plain], [weighted] = (consensus_bench.plot(tmp_path, "clients", y=y).notes for y in ("p50_ms", "sites_p50_ms"))
-    assert "report" not in plain and "report" in weighted
+def test_with_varied_weights_each_run_has_its_own(tmp_path):
+    report = StudyReport(study(tmp_path, weights_vary=True, mean_ms=140.0, sites_mean_ms=69.0))
+    assert {*report.scores["execute_mean_ms"]} == {*consensus_bench.plot(tmp_path).points["mean_ms"]} == {69}
+    assert {*report.scores["execute_p50_ms"]} == {WEIGHTED_MS + 2}
 
 
 def test_downtime_is_that_of_all_sites_at_once(tmp_path):

@@ -22,7 +22,7 @@ from text_checks import numbers
 import consensus_bench
 from consensus_bench.cli.report import command
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.study.grid import setups
+from consensus_bench.experiments.study.grid import independent_keys, setups
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.study.charts import charted
@@ -54,7 +54,7 @@ def test_throughput_by_two_keys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         for seed in (0, 1)
     ]
     found = study(tmp_path, "throughput", "n size protocol seed max_throughput_ops bottleneck cpu_us_per_op", rows)
-    expected = [["3", "16", "≥ 2,980/s"], ["3", "800", "2,200/s"], ["9", "16", "985/s"], ["9", "800", "201/s"]]
+    expected = [["3", "16 B", "≥ 2,980/s"], ["3", "800 B", "2,200/s"], ["9", "16 B", "985/s"], ["9", "800 B", "201/s"]]
     assert found.summary_section().headline[0].rows == expected
     figure, caption = next(found.charts())
     assert figure.axes[0].lines[0].get_xydata().tolist() == [[3, 2985], [9, 985]]
@@ -137,7 +137,7 @@ def test_the_terminal_output_of_any_grid_fits_one_screen(tmp_path: Path) -> None
     lines = out.getvalue().splitlines()
     assert len(lines) <= 22 and max(map(len, lines)) <= 80
     rows = found.brief().table.rows
-    assert (len(rows), rows[0], rows[-1][:2]) == (12, ["2", "0", "100 / 100 ms", "62 / ~62 ms"], ["2", "98"])
+    assert (len(rows), rows[0], rows[-1][:2]) == (12, ["2", "0", "100 / 100 ms", "62 / ~62 ms", "EPaxos"], ["2", "98"])
 
 
 def test_a_change_that_every_line_shares_is_given_with_its_bracket(tmp_path: Path) -> None:
@@ -156,14 +156,14 @@ def test_values_that_too_few_seeds_do_not_separate_are_no_tie(tmp_path: Path) ->
     ]
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", rows)
     assert found.unclear(found.headline) == {(2,)}
-    assert [numbers(text) for text in found.answer()] == [[1], [2]], "the tie, and then the unclear combination"
+    assert [row[-1] for row in found.brief().table.rows] == ["tie", "unclear"]
 
 
 def test_a_tie_leaves_out_a_protocol_that_is_not_ranked(tmp_path):
     means = {"multi-paxos": 100.0, "raft": 100.0, "epaxos": 50.0}
     rows = [(x, name, 1, "ALL", "execute", ms, int(name == "epaxos")) for x in (1, 2) for name, ms in means.items()]
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms below_lower_bound", rows)
-    assert any(text.startswith("Multi-Paxos and Raft tie") for text in found.answer())
+    assert {row[-1] for row in found.brief().table.rows} == {"Multi-Paxos and Raft tie"}
 
 
 def test_the_setup_gives_the_workload_in_the_terms_of_its_flags(tmp_path: Path) -> None:
@@ -372,9 +372,10 @@ def test_a_load_study_gives_the_achieved_throughput_and_where_saturation_begins(
     ]
     found = study(tmp_path, "study", "rate protocol seed site metric mean_ms p50_ms throughput_ops", rows)
     assert found.brief().table.rows == [
-        ["100", "0.014 ms (100/s)", "50 ms (100/s)"], ["2000", "saturated (1,500/s)", "60 ms (2,000/s)"],
-    ]  # fmt: skip
-    assert [numbers(text) for text in found.answer()[:2]] == [[100, 2000], [2000]]
+        ["100", "0.014 ms (100/s)", "50 ms (100/s)", "Raft"],
+        ["2000", "saturated (1,500/s)", "60 ms (2,000/s)", "EPaxos"],
+    ]
+    assert [numbers(text) for text in found.answer()] == [[100, 2000]]
 
 
 def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_path):
@@ -389,7 +390,7 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
     assert found.brief().table.rows == [["500", "1.3 s (1.2 s)"], ["2000", "4.1 s (0.97 s)"]]
     assert [each["left_out"] for each in found.winners] == [{}, {"raft": "client timeout"}]
     assert numbers(found.winners[1]["text"]) == [4.1, 0.97]
-    assert [numbers(text) for text in found.answer()] == [[2000, 0.97]]
+    assert [numbers(text) for text in found.verdict_notes()] == [[2000]]
 
 
 @pytest.mark.parametrize(
@@ -402,13 +403,20 @@ def test_one_protocol_gets_the_client_timeout_as_the_cause_of_its_downtime(tmp_p
             ["byte"],
         ),
         ({"vary": {"rate": [30, 90], "read_by": ["local"]}, "workload": {"reads": 1}}, ["Open loop"], ["think", "30"]),
-        ({"vary": {"read_percent": [0, 90]}}, ["through the log", "16-byte values"], ["% reads"]),
-        ({"vary": {"read_by": ["log", "lease"]}, "workload": {"reads": 0.5}}, ["50 % reads"], ["Reads:"]),
+        ({"vary": {"read_percent": [0, 90]}}, ["90 % reads: Reads: through the log", "16-byte values"], ["% reads."]),
+        (
+            {"vary": {"read_by": ["log", "lease"]}, "workload": {"reads": 0.5}},
+            ["50 % reads", "lease: Reads: by lease"],
+            [". Reads:"],
+        ),
         ({"vary": {"profile.fsync_ms": [2, 4]}, "profile": {"send_us": 77}}, ["send_us=77"], ["fsync"]),
         ({"vary": {"leader": ["Dublin", "Milan"]}}, ["Dublin, London and Milan"], ["(leader)"]),
         ({"vary": {"sites": ["Paris,Zurich,Milan", "Tokyo,Seoul,Osaka"]}}, ["Simulated."], ["Paris", "Tokyo"]),
         ({"vary": {"conflict": [0, 50]}, "workload": {"size": 16384}}, ["16,384-byte"], ["old value"]),
-        ({"vary": {"replicas": [3, 5]}}, ["Leader: Dublin."], []),
+        ({"vary": {"replicas": [3, 4]}}, ["Leader: Dublin.", "With 4 replicas: 4 voters"], []),
+        ({"vary": {"nemesis": ["safe", "pause"]}}, ["client timeout"], ["safe kinds"]),
+        ({"vary": {"profile": ["zero", "m5-large"]}}, ["aws-2025"], ["m5-large", "zero"]),
+        ({"vary": {"groups": [1, 3]}, "protocols": ["raft+groups"], "leader": "best"}, ["3: Leaders"], ["varies too"]),
         ({"vary": {"size": [1, 2]}, "kind": "throughput", "slo": {"p99_ms": 400}}, ["p99_ms ≤ 400"], []),
         ({"vary": {"fault": ["none", "crash-leader@5"]}}, ["timeout 1 to 2 s"], ["crash"]),
         (
@@ -462,7 +470,8 @@ def test_a_lead_in_availability_has_its_cause_and_its_price(unanswered, gap, tmp
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms in_time_share silence_ms unanswered", rows)
     causes = " ".join(found.winners[0]["causes"])
     assert numbers(causes) == [*gap, 50]
-    assert causes in " ".join(found.answer())
+    assert causes in found.verdict_table().rows[0][-1]
+    assert found.brief().table.rows[0][-1] == "EPaxos (availability)"
 
 
 @pytest.mark.parametrize("slo", [{}, {"p99_ms": 400}])
@@ -519,7 +528,8 @@ def test_elections_that_tie_in_the_median_show_the_lead_in_the_tail(seeds, best,
     rows = [(1, name, seed, 180.0, 170.0, ms) for name, ms in tails.items() for seed in range(seeds)]
     found = study(tmp_path, "elections", "x protocol seed mean_ms p50_ms p99_ms", rows)
     table = found.brief().table
-    assert (table.rows, table.best) == ([["1", "170 / 750 ms", "170 / 190 ms"]], best)
+    winner = "tie (p99: Multi-Paxos)" if best else "tie"
+    assert (table.rows, table.best) == ([["1", "170 / 750 ms", "170 / 190 ms", winner]], best)
     assert "election" in consensus_bench.plot(tmp_path, "x").spec.label("mean_ms", {})
 
 
@@ -592,3 +602,57 @@ def test_a_terminal_of_80_columns_keeps_each_pair_beside_an_availability_on_one_
     print_results(tmp_path, Console(file=text, width=80, force_terminal=True, color_system=None))
     assert max(map(len, text.getvalue().splitlines())) <= 80
     assert text.getvalue().count("411 / 2,037 ms") == text.getvalue().count("(91.8%)") == 12
+
+
+def planned_study(folder, given, columns, cells):
+    """Write a study whose rows end with ``cells(point, protocol, seed)`` at the site "a", and at all sites."""
+    planned = prepare_study({"protocols": ["raft", "epaxos"], "seeds": [1], **given})
+    points = [point for point, _ in planned.points]
+    runs = product(points, ("raft", "epaxos"), (1, 2, 3), ("a", "ALL"))
+    rows = [
+        (*point.values(), name, seed, site, "execute", *cells(point, name, seed)) for point, name, seed, site in runs
+    ]
+    columns = f"{' '.join(points[0])} protocol seed site metric {columns}"
+    return study(folder, "study", columns, rows, scenario=planned.identity(), setup=planned.setup)
+
+
+def test_an_outage_in_one_seed_counts_and_leaves_the_other_rows_alone(tmp_path):
+    def cells(point, _name, seed):
+        has_outage = (point["clients"], seed) == (2, 3)
+        return (100.0, 100.0, 130.0)[seed - 1], 0.4 if has_outage else 1.0, 2000.0 * has_outage
+
+    found = planned_study(tmp_path, {"vary": {"clients": [1, 2]}}, "mean_ms in_time_share silence_ms", cells)
+    assert found.scores["in_time_share"].tolist() == pytest.approx([1, 1, 0.8, 0.8])
+    assert {*found.scores["execute_mean_ms"]} == {*consensus_bench.plot(tmp_path).points["mean_ms"]} == {110}
+
+
+def test_a_caveat_follows_the_options_of_its_row_and_the_table(tmp_path):
+    given = {"vary": {"epaxos.waits_for": ["rows", "conflicts"]}, "faults": ["pause:leader@5"]}
+    found = planned_study(tmp_path, given, "mean_ms", lambda _point, name, _seed: [200.0 if name == "raft" else 90.0])
+    assert [len(each["caveats"]) for each in found.winners] == [0, 1]
+    [caveat] = [note for note in found.notes if note.kind == "caveat"]
+    assert "conflicts" in caveat
+
+    del found.measures[1:]
+    opening = found.sections()[0]
+    [warning] = found.brief().warnings
+    assert not opening.warnings and {caveat, warning} <= {*opening.text}
+
+
+def test_settings_that_change_together_give_one_curve_and_keep_their_columns(tmp_path):
+    points = [{"clients": 1, "size": 1000}, {"clients": 5, "size": "1.5KB"}, {"clients": 9, "size": "1MB"}]
+    found = planned_study(tmp_path, {"points": points}, "mean_ms", lambda point, *_: [10.0 * point["clients"]])
+    assert [len(line) for line in charted(found, found.headline)[0].values()] == [3]
+    for table in (found.brief().table, found.table(found.headline), found.verdict_table()):
+        assert [row[:2] for row in table.rows] == [["1", "1,000 B"], ["5", "1.5 KB"], ["9", "1 MB"]]
+    assert found.winners[1]["where"] == {"clients": 5, "size": 1536}
+    assert consensus_bench.plot(tmp_path, "size").points["mean_ms"].tolist() == [10, 50, 90] * 2
+    assert consensus_bench.plot(tmp_path, "clients", where={"size": "1MB"}).points["mean_ms"].tolist() == [90] * 2
+
+
+@pytest.mark.parametrize(
+    ("points", "kept"),
+    [(["111", "222"], "xa"), (["111", "122", "233"], "xb"), (["524", "533", "726", "735"], "xab"), (["123"], "xa")],
+)
+def test_a_listed_setting_is_an_axis_unless_the_others_determine_it(points, kept):
+    assert independent_keys("xabc", [dict(zip("abc", point, strict=True)) for point in points]) == [*kept]

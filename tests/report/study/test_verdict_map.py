@@ -220,7 +220,7 @@ def test_a_lead_that_no_value_has_at_every_load_is_counted(tmp_path):
     ms = {(1, 0): 100, (1, 5): 100, (1, 9): 200, (2, 0): 100, (2, 5): 300, (2, 9): 300}
     points = [{"rate": rate, "conflict": conflict} for rate, conflict in ms]
     found = write(tmp_path, points, lambda point, _: {"mean_ms": ms[point["rate"], point["conflict"]]})
-    assert found.answer()[0] == "EPaxos has the lower mean in 3 of 6 combinations, and Raft in 2."
+    assert found.answer()[0] == "EPaxos has the lowest latency in 3 of 6 combinations, and Raft in 2."
 
 
 def test_the_map_of_one_statistic_tells_a_tie_from_an_unclear_result(tmp_path):
@@ -231,11 +231,11 @@ def test_the_map_of_one_statistic_tells_a_tie_from_an_unclear_result(tmp_path):
     assert [text.get_text() for text in figure.axes[0].texts] == ["tie", "?", "50%"] * 2
 
 
-@pytest.mark.parametrize(("first", "said"), [((120, 170, 330), [2, 3, 0]), ((300, 300, 300), [50])])
+@pytest.mark.parametrize(("first", "said"), [((120, 170, 330), [2, 3]), ((300, 300, 300), [50])])
 def test_only_a_tie_makes_a_threshold_of_a_lead_in_the_tail(first, said, tmp_path):
     points = [{"x": x} for x in (0, 50, 95)]
-    found = write(tmp_path, points, lambda point, seed: {"mean_ms": 90, "p99_ms": 200 if point["x"] else first[seed]})
-    assert numbers(found.answer()[1].replace("p99", "")) == said
+    found = write(tmp_path, points, lambda point, seed: {"mean_ms": 200, "p99_ms": 200 if point["x"] else first[seed]})
+    assert numbers(found.answer()[0]) == said
 
 
 def test_cells_have_the_tail_that_decided_and_each_lead_in_bold(tmp_path):
@@ -243,7 +243,10 @@ def test_cells_have_the_tail_that_decided_and_each_lead_in_bold(tmp_path):
     points = [{"x": x} for x in tails]
     found = write(tmp_path, points, lambda point, seed: {"mean_ms": 90, "p99_ms": tails[point["x"]][seed]})
     table = found.brief().table
-    assert table.rows == [["1", "200 / 300 ms", "90 / 500 ms"], ["2", "200 / 300 ms", "90 / ~200 ms"]]
+    assert table.rows == [
+        ["1", "200 / 300 ms", "90 / 500 ms", "trade-off"],
+        ["2", "200 / 300 ms", "90 / ~200 ms", "EPaxos"],
+    ]
     assert table.best == {(0, 2, 0), (0, 1, 1), (1, 2, 0)}
     assert [text for text, is_bold in table.marked(0, 1, "200 / 300 ms (99%)") if is_bold] == ["300 ms"]
 
