@@ -27,7 +27,7 @@ from consensus_bench.experiments.elections.resolve import prepare as prepare_ele
 from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.experiments.failover import scenario as failover
 from consensus_bench.experiments.failover.retry_waits import with_retry_waits
-from consensus_bench.experiments.failover.run import trial_command
+from consensus_bench.experiments.failover.run import reported_checks, trial_command
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import Trial, run_trial, trials
 from consensus_bench.experiments.metrics.election_spread import SPREAD_COLUMN, election_spread_ms
@@ -230,7 +230,7 @@ class FaultTrial(msgspec.Struct, frozen=True):
         result = with_retry_waits(self.trial, result, stop)
         rows = () if result.cost is None else rows_of_trial(self.trial, result.cost)
         of_trial = (_tolerated(self.trial.settings), _spread_ms(self.trial.settings))
-        return [(*row, *of_trial) for row in rows], result.verdict.checks
+        return [(*row, *of_trial) for row in rows], reported_checks(result)
 
     def shortened(self) -> Work:
         settings, share = _short(self.trial.settings, self.weight)

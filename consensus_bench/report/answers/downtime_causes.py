@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
@@ -11,7 +11,14 @@ from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.answers.downtime import span_of, timeout_part
 from consensus_bench.report.common.downtime_phases import PHASES, phases_at, phases_of, trials_near
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.common.impact import MIN_EXTRA_GAP_MS, median_trial, outage_text, times_by_seed
+from consensus_bench.report.common.impact import (
+    MIN_EXTRA_GAP_MS,
+    median_trial,
+    outage_measure,
+    outage_text,
+    times_by_seed,
+    worst_per_trial,
+)
 from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.trials import (
     ended_by_timeout,
@@ -23,6 +30,7 @@ from consensus_bench.report.common.trials import (
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.winners.downtime import decide_downtime, longer_tails
 
+_NEARLY: Final = 0.9
 _MAIN_SHARE: Final = 2 / 3
 """Phases are named, the longest first, until they cover this share of a difference."""
 
@@ -69,6 +77,36 @@ def quorum_causes(trials: Frame, column: str = "downtime_ms") -> list[str]:
     clients = "Clients" if len(names) == len(by_protocol) else f"Under {names_of(names)}, clients"
     time = span_of([median_trial(by_protocol[name]["no_quorum_ms"]) for name in names])
     return [condition(f"{clients} wait {time} for the fault to end, because no majority can serve them.")]
+
+
+def timed_out_at(rows: Frame, protocols: Sequence[str], timeout_ms: float) -> list[str]:
+    """Return the protocols under which a client timeout ends the usual outage of the sites in ``rows``."""
+    if not len(rows):
+        return []
+    measure, _ = outage_measure(rows)
+    trials = worst_per_trial(rows, measure)
+    found = usually_timed_out(trials, measure, timeout_ms)
+    return [name for name in protocols if name in found]
+
+
+def timeout_waits(fault_site: Frame, protocols: Sequence[str], timeout_ms: float) -> str:
+    """Say if the clients of the faulty replica wait for their timeout."""
+    own = timed_out_at(fault_site, protocols, timeout_ms)
+    if not own:
+        return ""
+
+    wait = _timeout_effect(fault_site[fault_site["protocol"].isin(own)], timeout_ms)
+    some = "" if len(own) == fault_site["protocol"].nunique() else f" under {names_of(own)}"
+    return condition(f"Clients of the faulty replica{some} {wait}.")
+
+
+def _timeout_effect(rows: Frame, timeout_ms: float) -> str:
+    """An earlier retry can also shorten an outage that ends before the timeout, as when the replica restarts."""
+    measure, _ = outage_measure(rows)
+    shortest_ms = worst_per_trial(rows, measure).groupby("protocol")[measure].agg(median_trial).min()
+    if has_measured_causes(rows) and shortest_ms < _NEARLY * timeout_ms:
+        return "recover sooner with a shorter client timeout"
+    return f"wait for the client timeout of {timeout_ms / 1000:g} s"
 
 
 def timeout_tails(trials: Frame, timeout_ms: float) -> list[str]:

@@ -11,14 +11,16 @@ from consensus_bench.experiments.metrics.election_spread import election_spread_
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.answers.answer import Answer, names_of, with_verb
+from consensus_bench.report.answers.answer import Answer, with_verb
 from consensus_bench.report.answers.downtime import downtime_clauses, later_elections, timeout_clauses
 from consensus_bench.report.answers.downtime_causes import (
     downtime_causes,
     quorum_causes,
     repeated_results,
     thrifty_causes,
+    timed_out_at,
     timeout_tails,
+    timeout_waits,
 )
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.answers.real_code import failover_caveats
@@ -47,7 +49,7 @@ from consensus_bench.report.common.impact import (
     times_by_seed,
     worst_per_trial,
 )
-from consensus_bench.report.common.notes import Note, condition, notes_among
+from consensus_bench.report.common.notes import Note, notes_among
 from consensus_bench.report.common.page import Table
 from consensus_bench.report.common.presets import saturated_without
 from consensus_bench.report.common.site_names import named_cause
@@ -58,7 +60,6 @@ from consensus_bench.report.common.trials import (
     median_elections_ms,
     ready_when_elected,
     timeout_waits_ms,
-    usually_timed_out,
     without_cut_off,
 )
 from consensus_bench.report.common.verdicts import (
@@ -80,7 +81,6 @@ from consensus_bench.simulation.faults.kinds import AdminCommand, MachineFault
 
 _MOST_ROWS: Final = 10
 """A table of several faults has a single row for each if it would be longer."""
-_NEARLY: Final = 0.9
 _REASONS: Final = {"saturated": SATURATES, "missed by a fault": MISSED}
 
 
@@ -241,7 +241,8 @@ def fault_answer(run: FailoverResults, fault: str) -> Answer:
 
 @remembered
 def _decision(run: FailoverResults, fault: str) -> Decision:
-    left_out: dict[str, Reason] = dict.fromkeys(_timed_out(run, _headline_downtimes(run, fault)), "client timeout")
+    waiting = timed_out_at(_headline_downtimes(run, fault), run.protocols, run.recorded.scenario.client_timeout_ms)
+    left_out: dict[str, Reason] = dict.fromkeys(waiting, "client timeout")
     no_downtime = dict.fromkeys(map(int, run.injected["seed"]), 0.0)
     return decide_downtime(
         _times(run, fault) | dict.fromkeys(_unaffected(run, fault), no_downtime),
@@ -387,16 +388,6 @@ def _headline_downtimes(run: FailoverResults, fault: str) -> Frame:
     return trials if outage_measure(compared_trials(run, fault))[0] == "downtime_ms" else trials[:0]
 
 
-def _timed_out(run: FailoverResults, rows: Frame) -> list[str]:
-    """Return the protocols under which a client timeout ends the usual outage of the sites in ``rows``."""
-    if not len(rows):
-        return []
-    measure, _ = outage_measure(rows)
-    trials = worst_per_trial(rows, measure)
-    found = usually_timed_out(trials, measure, run.recorded.scenario.client_timeout_ms)
-    return [name for name in run.protocols if name in found]
-
-
 def _causes(run: FailoverResults, fault: str) -> dict[str, str]:
     """Return each protocol's most frequent cause of a lasting outage. Live runs and earlier releases record none."""
     left, voters = run.voters_left(fault)
@@ -478,23 +469,7 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
     if FAULT_SITE not in groups or (retries_at_once and not has_measured_causes(run.trials)):
         return ""
 
-    fault_site = groups[FAULT_SITE]
-    own = _timed_out(run, fault_site)
-    if not own:
-        return ""
-
-    wait = _timeout_effect(fault_site[fault_site["protocol"].isin(own)], timeout_ms)
-    some = "" if len(own) == fault_site["protocol"].nunique() else f" under {names_of(own)}"
-    return condition(f"Clients of the faulty replica{some} {wait}.")
-
-
-def _timeout_effect(rows: Frame, timeout_ms: float) -> str:
-    """An earlier retry can also shorten an outage that ends before the timeout, as when the replica restarts."""
-    measure, _ = outage_measure(rows)
-    shortest_ms = worst_per_trial(rows, measure).groupby("protocol")[measure].agg(median_trial).min()
-    if has_measured_causes(rows) and shortest_ms < _NEARLY * timeout_ms:
-        return "recover sooner with a shorter client timeout"
-    return f"wait for the client timeout of {timeout_ms / 1000:g} s"
+    return timeout_waits(groups[FAULT_SITE], run.protocols, timeout_ms)
 
 
 def _lost_requests(trials: Frame, timeout_ms: float) -> str:

@@ -115,8 +115,6 @@ def evidence_notes(study: StudyValues) -> Iterator[str]:
         yield one_seed_note(study.standings.values())
     if study.kind == "throughput" and is_ranked and "low_ops" not in rows:
         yield "This folder is from an earlier release, so its ranking ignores the uncertainty of the fitted costs."
-    if study.kind == "study" and study.recorded.shares is None and "sites_mean_ms" not in rows:
-        yield "This folder is from an earlier release, so its means ignore the varied weights of the client sites."
     if study.kind == "failover" and "other_sites_ms" not in rows:
         yield "This folder is from an earlier release, so its downtime includes the client timeout at a crashed site."
 

@@ -26,12 +26,7 @@ from consensus_bench.experiments.study.grid import follows
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.upgrades.folders import this_release
-from consensus_bench.report.common.caveats import (
-    FULL_AVAILABILITY,
-    TOO_SHORT,
-    coordinated_omission,
-    has_outage,
-)
+from consensus_bench.report.common.caveats import FULL_AVAILABILITY, TOO_SHORT, coordinated_omission, has_outage
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, joined, percent, under_each
 from consensus_bench.report.common.notes import Note

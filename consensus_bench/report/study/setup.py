@@ -62,8 +62,6 @@ def shared_manifest(study: StudyRuns) -> Manifest:
         workload["keys"] = "conflict"
 
     scenario = dict(stored["scenario"])
-    if "name" not in stored["profile"]:
-        scenario.pop("profile", None)
     if {"nemesis", "nemesis.kinds"} & {*study.varied}:
         scenario.pop("nemesis", None)
 

@@ -69,7 +69,7 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "failover:faults": ("crash-leader", "partition:leader"), "throughput:faults": ("none", "slow-cpu:leader@0"),
     "failover:duration": (12, 20), "throughput:profile": None,  # a search at a real profile takes too long
     "workload.preset": ("conflict", "ycsb-a"), "workload.keys": ("conflict", "zipf"), "workload.reads": (0, 0.9),
-    "workload.swaps": (0, 0.5), "workload.hot_keys": (1, 5, HOT),
+    "workload.swaps": (0, 0.5), "workload.checker_swaps": (True, False), "workload.hot_keys": (1, 5, HOT),
     "workload.hot_move_every": (1, 2, HOT), "workload.rate": (0, 60), "workload.zipf_constant": (0.5, 1.3),
     "workload.locality": (0, 90), "workload.private_keys": (1, 100),
     "nemesis.kinds": ("pause", "slow-link"), "nemesis.start": ("1 s", "2 s", NEMESIS),
