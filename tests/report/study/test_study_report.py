@@ -120,14 +120,14 @@ def test_the_setup_names_only_the_settings_that_differ_from_their_defaults(tmp_p
     profile = msgspec.to_builtins(find_profile("m5-large")) | {"fsync_ms": 15.0}
     scenario = {"profile": profile, "route": "nearest", "workload": {"size": 4096}, "options": {"*": {"thrifty": True}}}
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", [], scenario=scenario)
-    assert changed_settings(found.recorded, ["x"]) == ["profile.fsync_ms=15", "size=4096", "thrifty=true"]
+    assert changed_settings(found.recorded, ["topology"]) == ["profile.fsync_ms=15", "size=4096", "thrifty=true"]
 
 
 def test_the_setup_gives_only_the_name_of_a_measured_disk(tmp_path: Path) -> None:
     measured = {"name": "disk.prom", "fsync_percentiles_ms": "min=1 p50=2 max=900"}
     scenario = {"profile": msgspec.to_builtins(find_profile("m5-large")) | measured}
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", [], scenario=scenario)
-    assert changed_settings(found.recorded, ["x"]) == ["profile.name=disk.prom"]
+    assert changed_settings(found.recorded, ["topology"]) == ["profile.name=disk.prom"]
 
 
 @pytest.mark.slow
@@ -169,7 +169,7 @@ def test_a_tie_leaves_out_a_protocol_that_is_not_ranked(tmp_path):
 def test_the_setup_gives_the_workload_in_the_terms_of_its_flags(tmp_path: Path) -> None:
     scenario = {"workload": {"preset": "uniform", "reads": 0.95}}
     found = study(tmp_path, "study", "x protocol seed site metric mean_ms", [], scenario=scenario)
-    assert changed_settings(found.recorded, ["x"]) == ["workload=uniform", "read_percent=95"]
+    assert changed_settings(found.recorded, ["topology"]) == ["workload=uniform", "read_percent=95"]
 
 
 def latencies(folder: Path, points, latency_ms, seeds: int = 5, keys: str = "x y") -> StudyReport:
