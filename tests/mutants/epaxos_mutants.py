@@ -212,6 +212,14 @@ class SendsPreAcceptBeforeFsync(Mutant):
         ctx.broadcast_unsynced(self.targets, proposal)
 
 
+class RespondsBeforeFsync(Mutant):
+    """Responds to its client before a fast-path decision is durable."""
+
+    __slots__ = ()
+    killed_by = "tests/protocols/common/test_quorum_responses.py::test_a_fast_decision_is_durable_before_its_response"
+    executes_only_chosen = True
+
+
 class SendsCommitBeforeFsync(Mutant):
     """Announces every fast-path decision before it is durable."""
 
@@ -948,7 +956,7 @@ class RepliesForFirstKeyOnly(QuorumReads):
         super().on_query_batch(epaxos, ctx, source, ReadQueryBatch(message.process, message.round, keys))
 
 
-UNSCORED = (JoinsQueryInFlight, RepliesForFirstKeyOnly)
+UNSCORED = (RespondsBeforeFsync, JoinsQueryInFlight, RepliesForFirstKeyOnly)
 MUTANTS: tuple[type[Mutant], ...] = (
     ServesSwapsLocally,
     AcceptsBelowItsPromise, SingleBallot, RecoveryIgnoresAcceptedValues, JoinsBallotBelowItsPromise,

@@ -273,6 +273,18 @@ class CountsOwnEntryBeforeFsync(Mutant):
         ctx.send_unsynced(self.me, Appended(self.current_term, last))
 
 
+class CountsItsWholeLog(Mutant):
+    """As leader, counts its pending writes toward a quorum, and so responds with too few copies on disk."""
+
+    __slots__ = ()
+    killed_by = "tests/protocols/common/test_quorum_responses.py::test_a_leader_counts_only_durable_copies"
+
+    def _quorum_index(self, reached: Any) -> int:
+        if reached is self.match_index:
+            reached = [self.log.last_index if server == self.me else index for server, index in enumerate(reached)]
+        return super()._quorum_index(reached)
+
+
 class OmitsInitialNoop(Mutant):
     """Appends no no-op when elected, so entries of earlier terms may never commit (section 8)."""
 
@@ -1185,7 +1197,10 @@ class JoinsRoundInFlight(Reads):
             super().serve(raft, ctx, command)
 
 
-UNSCORED = (JoinsRoundInFlight,)
+UNSCORED = (
+    CountsItsWholeLog,
+    JoinsRoundInFlight,
+)
 MUTANTS: tuple[type[Mutant], ...] = (
     ReadsUncommittedLocally,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
