@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import textwrap
 from collections.abc import Collection, Iterable, Sequence
 from itertools import repeat
 from statistics import fmean
@@ -12,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.style import PANEL, RC, literal_text, subplots
+from consensus_bench.report.common.wrapping import wrapped
 from consensus_bench.report.study.curves import LABELS
 from consensus_bench.report.study.ranking import Combination, Ranking, Rankings, lines_along, value_words
 from consensus_bench.report.winners.decision import leaders_in
@@ -78,11 +78,11 @@ def winner_map(found: Rankings, protocols: Sequence[str], unclear: Collection[Co
         axes.set_xticks([*column_labels], column_labels.values(), rotation=90 if is_upright else 0)
         axes.set_yticks([*row_labels], row_labels.values())
         axes.set_xlabel(LABELS.get(found.keys[found.axis], found.keys[found.axis]))
-        axes.set_ylabel(textwrap.fill(" / ".join(LABELS.get(key, key) for key in found.others), _LABEL_CHARACTERS))
+        axes.set_ylabel(wrapped(" / ".join(LABELS.get(key, key) for key in found.others), _LABEL_CHARACTERS))
         axes.grid(visible=False)
         axes.tick_params(length=0)
         axes.spines[:].set_visible(False)
-        patches = [Patch(color=colour, label=textwrap.fill(legend, 50)) for legend, colour in colours.items()]
+        patches = [Patch(color=colour, label=wrapped(legend, 50)) for legend, colour in colours.items()]
         figure.legend(handles=patches, loc="outside upper left", fontsize="small", title=found.best, alignment="left")
     return figure
 
@@ -97,7 +97,7 @@ def tick_labels(values: Sequence[tuple[Any, ...]], most: int, keys: Sequence[str
     """Label at most ``most`` evenly spaced positions. ``keys`` names the settings."""
     names = keys or repeat("")
     return {
-        number: textwrap.fill(" / ".join(map(value_words, values[number], names)), _LABEL_CHARACTERS, max_lines=4)
+        number: wrapped(" / ".join(map(value_words, values[number], names)), _LABEL_CHARACTERS, max_lines=4)
         for number in range(0, len(values), math.ceil(len(values) / most))
     }
 
