@@ -47,7 +47,7 @@ def unranked_notes(study: StudyValues) -> Iterator[str]:
         elif reason in _REASONS:
             yield from not_ranked(names, _REASONS[reason], where)
         elif reason == "client timeout":
-            yield condition(f"The client timeout sets the result of {names_of(names)}{where}.")
+            yield condition(f"The client timeout adds to the result of {names_of(names)}{where}.")
         elif reason == "responds early":  # ``trial_notes`` explains the others
             yield from (responds_early(name, where) for name in names)
 
