@@ -77,6 +77,13 @@ class Probe(msgspec.Struct, frozen=True):
         is_crowded = max(usage.network_card for usage in self.numbers.usage) > _CROWDED
         return is_crowded and any(lag.grows for lag in self.numbers.lags)
 
+    @property
+    def may_drain_responses(self) -> bool:
+        """Whether a link of the quorum is nearly full, and a replica outside it lags. The queue to that replica empties
+        when it begins to lag, and the responses in it inflate the throughput of a short run."""
+        fullest_link = max(usage.limiting(name) for usage in self.numbers.usage for name in ("link", "tcp_window"))
+        return fullest_link > _CROWDED and any(lag.grows for lag in self.numbers.lags) and not self.strands_clients
+
     def speedup_if(self, message_factor: float = 1.0, dependency_factor: float = 1.0) -> float:
         """Return by what factor the capacity would change if messages, or only their dependencies, cost that many times
         as much CPU."""

@@ -408,7 +408,9 @@ class Findings:
         if self.survey:
             run = SteadyState(self.search, self.survey).lengthened(run)
         probe = self._execute(run, slowdown)
-        longer = _extended(run.settings) if probe.inconclusive else run.settings
+        # A store that starts empty fills in a longer run, which would then measure another workload.
+        may_be_inflated = slowdown == 1 and probe.may_drain_responses and run.settings.workload.preloaded
+        longer = _extended(run.settings) if probe.inconclusive or may_be_inflated else run.settings
         needs_latency = run.purpose == "load" or bool(self.search.slo)
         may_be_unsettled = probe.saturated or (needs_latency and probe.utilization >= _BATCHES_GROW)
         if slowdown == 1 and may_be_unsettled:
