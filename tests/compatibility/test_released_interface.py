@@ -11,6 +11,7 @@ from operator import attrgetter
 from pathlib import Path
 from pkgutil import iter_modules
 
+import msgspec
 import pytest
 from checking_helpers import slow_except
 from interface import commands, defaults, flags, parameters
@@ -20,6 +21,7 @@ import consensus_bench
 from consensus_bench import compat
 from consensus_bench.contract import Context, Snapshot
 from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.upgrades.releases import FORMER_DEFAULTS
 
 each_release = pytest.mark.parametrize("release", SNAPSHOTS)
@@ -112,6 +114,8 @@ def test_every_changed_default_is_migrated(release):
             assert {option: (current | migrated)[option] for option in former} == former
     former, current = SNAPSHOTS[release]["scenario"], defaults(consensus_bench.Scenario)
     former = former | {"workload": {"preloaded": False, **former["workload"]}}  # no release had a load phase
+    upgraded = make_scenario({"version": 9})
+    current |= {"topology": upgraded.topology, "workload": msgspec.to_builtins(upgraded.workload)}
     assert {key: current.get(key) for key in former} == former  # saved studies and plans rely on these
 
 

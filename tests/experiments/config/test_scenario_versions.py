@@ -11,6 +11,7 @@ from consensus_bench.experiments.config import memory_limit as size
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.experiments.upgrades.releases import default_values
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
@@ -46,7 +47,8 @@ def test_a_recorded_default_holds_unless_overridden(file, flags, window):
 @pytest.mark.parametrize("kind", ["study", "failover", "elections"])
 def test_a_study_keeps_recorded_defaults_and_varies_over_them(file, kind):
     data = {"kind": kind, "protocols": ["raft"], "seeds": 1, "vary": {"window": [1, 2]}}
-    file.write_text(scenario_toml(data | {"defaults": {"raft": {"window": 7, "queue_limit": 50}}}))
+    recorded = default_values(find_protocol("raft")) | {"window": 7, "queue_limit": 50}
+    file.write_text(scenario_toml(data | {"defaults": {"raft": recorded}}))
     study, explicit = prepare_study(read_toml(file)), prepare_study(data | {"options": {"raft": {"queue_limit": 50}}})
     assert len(study.runs) == 2 and study.runs.keys() == explicit.runs.keys() != prepare_study(data).runs.keys()
     assert tomllib.loads(scenario_toml(study.identity()))["defaults"]["raft"]["queue_limit"] == 50
@@ -58,7 +60,7 @@ def test_a_handwritten_scenario_gets_current_defaults_and_one_note(file, capsys)
     (note,) = capsys.readouterr().err.splitlines()
     assert "dropping-link" in note and "multi-paxos.pre_vote=false" in note
     assert (scenario.faults[0].kind, scenario.options) == ("lossy-link", {})
-    file.write_text(f"version = 4\n{file.read_text()}")
+    file.write_text(f"version = 10\n{file.read_text()}")
     assert (load_scenario(file), capsys.readouterr().err) == (scenario, "")
 
 

@@ -23,7 +23,7 @@ def recorded(kind="compare", **settings):
 
 
 def study(**settings):
-    return Manifest.of({"kind": "study", "scenario": settings})
+    return Manifest.of({"kind": "study", "scenario": {"topology": "aws-2025-net", **settings}})
 
 
 @pytest.mark.parametrize(
