@@ -45,6 +45,9 @@ MAX_SETS: Final = 5_000_000
 NEAR_TIE: Final = 0.01
 """Deployments whose objective is within this fraction of the best are tied. The one with the fewest replicas ranks
 first, and then the one with the lowest latency after a failure."""
+SMALL_LOSS: Final = 0.05
+_CLEAR_GAIN: Final = 0.1
+"""A small loss in the objective is accepted for a clear gain after a failure, or to keep today's deployment."""
 CHUNK: Final = 4_096
 """The number of region sets per batch, chosen so that the arrays fit in the CPU cache."""
 
@@ -127,13 +130,18 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
         """The replicas other than the learners."""
         return tuple(site for site in self.replicas if site not in self.learners)
 
+    @property
+    def main_protocol(self) -> str:
+        """The one that stands for all of ``protocols``. Raft is preferred, because the planned systems run it."""
+        return min(self.protocols, key=lambda name: (name == "multi-paxos", name))
+
 
 class Search(msgspec.Struct, frozen=True):
     """The result of a search. ``considered`` is the number of deployments evaluated.
 
     ``best`` ranks the top deployments of each protocol family by the objective. ``front`` is each family's Pareto front
     over four metrics: the objective, the objective after a failure, the mean latency and the slowest site's latency.
-    Both lists start with the recommended deployment (see ``NEAR_TIE``). ``by_size`` has each family's best deployment
+    Both lists start with the recommended deployment (docs/planning.md). ``by_size`` has each family's best deployment
     of each number of voters that can meet the constraints.
     """
 
@@ -325,17 +333,12 @@ class Placement:
         return tuple(round(ms, 6) for ms in (*ranked, each.mean_ms, each.worst_ms))
 
     def _preferred(self, choices: Sequence[Deployment], best: Deployment) -> Deployment:
-        """Break the near-tie between those of ``choices`` that are close to ``best``, the top-ranked deployment.
+        """Break the near-tie between ``choices``. ``best`` is the top-ranked deployment.
 
         The smaller cluster wins, unless only the larger one survives the loss of a region. Among equal sizes, the lower
         latency after a failure wins.
         """
-        tied = [
-            each
-            for each in choices
-            if self._rank(each)[0] <= (1 + NEAR_TIE) * self._rank(best)[0]
-            and (math.isfinite(each.after_ms) or math.isinf(best.after_ms))
-        ]
+        tied = [each for each in choices if math.isfinite(each.after_ms) or math.isinf(best.after_ms)]
         return min(tied, key=lambda each: (len(each.replicas), round(each.after_ms, 6), self._rank(each)))
 
     def _merged(self, families: Sequence[list[Deployment]]) -> list[Deployment]:
@@ -349,8 +352,11 @@ class Placement:
         merged = list(heapq.merge(*families, key=self._rank))
         if not merged:
             return []
-        first = self._preferred([each[0] for each in families], min(merged, key=self._rank))
-        return _starting_with(first, merged) + last
+
+        best = min(merged, key=self._rank)
+        limit_ms = (1 + NEAR_TIE) * self._rank(best)[0]
+        tied = [each[0] for each in families if min(map(self._rank, each))[0] <= limit_ms]
+        return _starting_with(self._preferred(tied, best), merged) + last
 
     def search(
         self,
@@ -365,6 +371,7 @@ class Placement:
         threads: int = 1,
         advance: Callable[[float], None] = lambda _share: None,
         min_distance_km: float = 0.0,
+        today: Sequence[str] = (),
     ) -> Search:
         """Return the best deployments of each protocol family, up to ``most`` per family.
 
@@ -372,6 +379,7 @@ class Placement:
         per region. ``leader`` fixes the leader's region. It excludes leaderless protocols, and so do ``roles``.
         ``farthest_ms`` limits the RTT between voters, for leader-based protocols only. ``advance`` receives the share
         that is done. ``min_distance_km`` separates the regions of the voters, and none of them then holds a majority.
+        The regions of ``today`` are recommended if they meet these constraints, and moving would gain little.
         Raises ``ConfigError`` if there are no deployments or too many.
         """
         best: list[list[Deployment]] = []
@@ -411,6 +419,8 @@ class Placement:
             undominated = _undominated(np.array([key[:-1] for key, _, _ in found]).T)
             evaluate = partial(self.evaluate, members, witnesses=counts[0], learners=counts[1])
             first = self._recommended(found, evaluate)
+            if today and turn == 0 and not any(counts):  # it has no roles, and runs the first family
+                first = self._unless_tied(first, [evaluate(*each[1:]) for each in scan.at(today, chunks)])
             for size in sorted({len(names) for _, names, _ in found}):
                 of_size = [each for each in found if len(each[1]) == size]
                 by_size.append(self._recommended(of_size, evaluate))
@@ -424,7 +434,21 @@ class Placement:
         tied.sort(key=lambda each: each[0][1 if self.survive is None else 0])
         per_size = {len(each[1]): each for each in reversed(tied)}
         top, *choices = (evaluate(*each[1:]) for each in (found[0], *per_size.values()))
-        return self._preferred([*choices, top], top)
+        first = self._preferred([*choices, top], top)
+
+        safer = None if self.survive else _more_resilient(found, first.after_ms)
+        return first if safer is None else evaluate(*safer[1:])
+
+    def _unless_tied(self, first: Deployment, current: Sequence[Deployment]) -> Deployment:
+        """Return the best of ``current`` that ties with ``first`` before and after a failure, or else ``first``."""
+        tied = [each for each in current if self._is_tied(each, first)]
+        return min(tied, key=self._rank, default=first)
+
+    def _is_tied(self, one: Deployment, first: Deployment) -> bool:
+        objective = f"{self.objective}_ms"
+        pairs = [(getattr(one, objective), getattr(first, objective)), (self._rank(one)[0], self._rank(first)[0])]
+        is_as_fast = all(own_ms <= (1 + SMALL_LOSS) * first_ms for own_ms, first_ms in pairs)
+        return is_as_fast and not is_clearly_lower(first.after_ms, one.after_ms)
 
     def _sets(self, candidates: Sequence[str], voters: int, per_region: int, roles: RoleSites) -> Places:
         """Enumerate the placements of ``voters`` replicas and the learners, with axes (replica, set)."""
@@ -659,6 +683,32 @@ class _Scan:
             self.least_over_ms = batch.over_ms
         if batch.over_ms == self.least_over_ms:
             self.found += batch.found
+
+    def at(self, regions: Sequence[str], chunks: Sequence[Places]) -> list[_Found]:
+        """After the scan of ``chunks``, return the deployments in exactly ``regions`` that it could have chosen."""
+        wanted = np.sort([self.placement.topology.index(site) for site in regions])[:, None]
+        for sets in (each for each in chunks if len(each) == len(wanted)):
+            is_wanted = (np.sort(sets, axis=0) == wanted).all(axis=0)
+            if is_wanted.any():
+                return self.evaluate(sets[:, is_wanted]).found
+        return []
+
+
+def is_clearly_lower(after_ms: float, other_ms: float) -> bool:
+    """Whether one latency after a failure is so far below another that it is worth a ``SMALL_LOSS``."""
+    return after_ms < (1 - _CLEAR_GAIN) * other_ms
+
+
+def _more_resilient(found: Sequence[_Found], after_ms: float) -> _Found | None:
+    """Find a deployment that is nearly as fast as the first of the ranked ``found``, and clearly beats ``after_ms``.
+
+    Among those that no other clearly beats after a failure, the smallest and then the fastest wins.
+    """
+    near = [each for each in found if each[0][0] <= (1 + SMALL_LOSS) * found[0][0][0]]
+    lowest_ms = min(scores[1] for scores, _, _ in near)
+    safer = [each for each in near if is_clearly_lower(each[0][1], after_ms)]
+    safest = [each for each in safer if not is_clearly_lower(lowest_ms, each[0][1])]
+    return min(safest, key=lambda each: len(each[1]), default=None)
 
 
 def _leader_rtt(distances: _Distances, entry: Places, route: Route) -> Numbers:

@@ -116,7 +116,7 @@ def test_search_matches_brute_force(objective: str, read_by: str) -> None:
     value = f"{objective}_ms"
     for group in (leader_based, deployments[len(leader_based) :]):
         best = [getattr(each, value) for each in found.best if each.protocols == group[0].protocols]
-        assert best == pytest.approx(sorted(getattr(each, value) for each in group)[:10])
+        assert_advice_and_ranking(best, [getattr(each, value) for each in group])
     for each in found.front:  # not dominated within its protocol family
         assert not any(
             other.mean_ms < each.mean_ms - 1e-6
@@ -155,10 +155,17 @@ def test_search_matches_the_topology_summary() -> None:
         expected |= {(replicas, each.leader): each.mean_ms for each in summary.latencies if each.leader is not None}
     found = Placement(AWS, Demand(users=dict.fromkeys(users, 1.0))).search(candidates, (3,), protocols=("raft",))
     assert found.considered == len(expected) == 3 * 56
-    assert [each.mean_ms for each in found.best] == pytest.approx(sorted(expected.values())[:10])
-    assert [expected[each.replicas, each.leader] for each in found.best] == pytest.approx(
-        sorted(expected.values())[:10]
-    )
+    means_ms = [expected[each.replicas, each.leader] for each in found.best]
+    assert [each.mean_ms for each in found.best] == pytest.approx(means_ms)
+    assert_advice_and_ranking(means_ms, [*expected.values()])
+
+
+def assert_advice_and_ranking(listed_ms: list[float], all_ms: list[float]) -> None:
+    """The advice is within 5 % of the best, and the nine best of the others follow it."""
+    advised_ms, *others_ms = listed_ms
+    assert advised_ms <= 1.05 * min(all_ms)
+    all_ms.remove(advised_ms)
+    assert others_ms == pytest.approx(sorted(all_ms)[:9])
 
 
 def test_search_respects_a_fixed_leader() -> None:
@@ -227,10 +234,47 @@ def test_a_near_tie_is_broken_by_the_latency_after_a_failure():
 def test_no_nearly_tied_deployment_is_better_after_a_failure(sites, objective):
     placement = Placement(AWS, Demand(users=dict.fromkeys(sites[:3], 1.0)), objective)
     every = [placement.evaluate(("raft",), chosen, n) for chosen in combinations(sites[2:], 3) for n in range(3)]
-    limit_ms = 1.01 * min(getattr(each, f"{objective}_ms") for each in every)
-    tied = [each for each in every if getattr(each, f"{objective}_ms") <= limit_ms]
+    best_ms = min(getattr(each, f"{objective}_ms") for each in every)
+    tied = [each for each in every if getattr(each, f"{objective}_ms") <= 1.01 * best_ms]
+    near = [each for each in every if getattr(each, f"{objective}_ms") <= 1.05 * best_ms]
     first = placement.search(sites[2:], (3,), ("raft",), most=1).best[0]
-    assert first in tied and first.after_ms == pytest.approx(min(each.after_ms for each in tied))
+    assert first in near and min(each.after_ms for each in near) >= 0.9 * first.after_ms
+    assert first.after_ms <= (1 if first in tied else 0.9) * min(each.after_ms for each in tied) + 1e-6
+
+
+def two_clusters(folder, mean_ms, after_ms, limits=()):
+    """Site u leads its own users. With a and b they wait 100 ms, and 200 ms without a; with c and d, as given."""
+    rtts = dict.fromkeys(combinations("uabcd", 2), 900) | {("a", "b"): 1, ("c", "d"): 1}
+    rtts |= {("u", "a"): 100, ("u", "b"): 200, ("u", "c"): mean_ms, ("u", "d"): after_ms}
+    lines = [f"{one},{other},{ms}\n" for (one, other), ms in rtts.items()]
+    (folder / "rtt.csv").write_text("source,destination,rtt_ms\n" + "".join(lines))
+    return Placement(load_topology(str(folder / "rtt.csv")), Demand(users={"u": 1.0}), limits=limits)
+
+
+@pytest.mark.parametrize(
+    ("mean_ms", "after_ms", "today", "advised"),
+    [
+        (104.9, 179, "", "ucd"),
+        (105.1, 110, "", "uab"),
+        (102, 181, "", "uab"),
+        (104.9, 179, "uab", "ucd"),
+        (104.9, 222, "dcu", "ucd"),
+        (104.9, 223, "dcu", "uab"),
+        (105.1, 200, "dcu", "uab"),
+    ],
+)
+def test_five_percent_buy_a_tenth_after_a_failure_or_keep_todays_sites(mean_ms, after_ms, today, advised, tmp_path):
+    found = two_clusters(tmp_path, mean_ms, after_ms).search("uabcd", (3,), ("raft",), "u", today=[*today])
+    assert "".join(found.best[0].replicas) == advised
+
+
+@pytest.mark.parametrize(
+    ("candidates", "limit_ms", "farthest_ms"), [("uabc", 999, 999), ("uabcd", 101, 999), ("uabcd", 999, 205)]
+)
+def test_todays_sites_are_not_kept_against_a_constraint(candidates, limit_ms, farthest_ms, tmp_path):
+    placement = two_clusters(tmp_path, 102, 210, [LatencyLimit("", "", None, limit_ms)])
+    found = placement.search(candidates, (3,), ("raft",), "u", farthest_ms=farthest_ms, today=[*"ucd"])
+    assert "".join(found.best[0].replicas) == "uab"
 
 
 @pytest.mark.parametrize("limits", [[], [LatencyLimit("", "", None, 1)]])

@@ -26,7 +26,7 @@ from consensus_bench.report.placement.names import (
     system_name,
 )
 from consensus_bench.topology.closed_forms import majority
-from consensus_bench.topology.placement import NEAR_TIE, Deployment
+from consensus_bench.topology.placement import NEAR_TIE, SMALL_LOSS, Deployment, is_clearly_lower
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -70,7 +70,7 @@ def answer_section(plan: Plan) -> Section:
     rows = [[f"{name}: {', '.join(_cities(plan, each))}", *cells] for (name, *cells), each in pairs]
     caption = ranking.setup.replace("\n", ". ")
     table = Table(caption, ranking.table.columns, rows, grouped=True, footnote=" ".join(ranking.conclusions))
-    return Section("answer", "", text, [table], result=f"Place the replicas in {places}{_outcome(plan, first)}")
+    return Section("answer", "", text, [table], result=f"{_action(plan, first)} in {places}{_outcome(plan, first)}")
 
 
 def _ranking(plan: Plan) -> Brief:
@@ -91,14 +91,9 @@ def ranking_notes(plan: Plan) -> list[Note]:
     return [*as_notes(conditions, "condition"), *notes_among([_under_own_load(plan, best)])]
 
 
-def _row_protocol(deployment: Deployment) -> str:
-    """A row has room for one of its protocols. Raft is preferred, because the settings are for systems that run it."""
-    return min(deployment.protocols, key=lambda name: (name == "multi-paxos", name))
-
-
 def _shared_rows(plan: Plan) -> Iterator[str]:
     best = plan.deployable_first[0]
-    others = [display_name(name) for name in best.protocols if name != _row_protocol(best)]
+    others = [display_name(name) for name in best.protocols if name != best.main_protocol]
     numbers = [str(number) for number, each in enumerate(_ranked(plan), 1) if each.protocols == best.protocols]
     if others:
         rows = f"Rows {joined(numbers)} also hold" if len(numbers) > 1 else "Row 1 also holds"
@@ -111,7 +106,7 @@ def _ranked(plan: Plan) -> list[Deployment]:
 
 def _choices(plan: Plan) -> list[Deployment]:
     first = plan.deployable_first[0]
-    safer = _more_resilient(plan, first)
+    safer = _surviving(plan, first)
     others = [each for size, each in _by_size(plan).items() if size != len(first.voters) and each != safer]
     return [each for each in (first, safer, *others, _leaderless(plan)) if each is not None]
 
@@ -154,10 +149,20 @@ def print_advice(plan: Plan, warnings: Sequence[str], console: Console, scenario
 
 
 def _constraint_remarks(plan: Plan) -> Iterator[str]:
+    first = plan.deployable_first[0]
     if plan.today is not None and _has_lower_network_latency(plan, plan.today):
         yield "Today's deployment has a lower network latency, but is outside the constraints of this search."
+    elif plan.today is not None and not _is_todays(plan, first):
+        yield from _against_today(plan, plan.today, first)
     if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
         yield f"No deployment of {joined(missing, 'or')} replicas meets the constraints."
+
+
+def _against_today(plan: Plan, today: Deployment, first: Deployment) -> Iterator[str]:
+    """Give the reason to move, if only a failure shows it."""
+    is_as_fast = plan.objective_ms(today) <= (1 + SMALL_LOSS) * plan.objective_ms(first)
+    if is_as_fast and is_clearly_lower(first.after_ms, today.after_ms):
+        yield f"Moving pays only after a failure: {_ms(first.after_ms)} instead of {_ms(today.after_ms)}."
 
 
 def _has_lower_network_latency(plan: Plan, other: Deployment) -> bool:
@@ -167,8 +172,11 @@ def _has_lower_network_latency(plan: Plan, other: Deployment) -> bool:
     """
     first = plan.deployable_first[0]
     pairs = [(other.mean_ms, first.mean_ms), (plan.objective_ms(other), plan.objective_ms(first))]
+    rivals = [each for each in plan.found.best if each.protocols == first.protocols]  # the advice need not be fastest
     if plan.survive:
-        pairs.append((other.after_ms, first.after_ms))
+        pairs += [(other.after_ms, each.after_ms) for each in rivals]
+    else:
+        pairs += [(plan.objective_ms(other), plan.objective_ms(each)) for each in rivals]
     return all((1 + NEAR_TIE) * other_ms < first_ms for other_ms, first_ms in pairs)
 
 
@@ -213,7 +221,7 @@ def _cities(plan: Plan, each: Deployment) -> list[str]:
 
 def _row(plan: Plan, number: int, each: Deployment) -> list[str]:
     """The sites are listed below the table, so that a row fits 80 columns."""
-    name = "today" if each is plan.today else system_name(plan) or display_name(_row_protocol(each))
+    name = "today" if each is plan.today else system_name(plan) or display_name(each.main_protocol)
     tolerated = plural(len(each.voters) - majority(len(each.voters)), "failure")
     tail_ms = each.p99_ms if plan.objective == "p99" else each.worst_ms
     latencies = [_ms(ms) for ms in (each.mean_ms, plan.round_robin_of(each), tail_ms, each.after_ms) if ms is not None]
@@ -224,21 +232,27 @@ def _ms(value: float) -> str:
     return f"{rounded(value)} ms" if math.isfinite(value) else "no majority"
 
 
-def _more_resilient(plan: Plan, best: Deployment) -> Deployment | None:
-    """Find a deployment that is at most 5 % slower than ``best`` and at least 10 % faster after a region failure.
+def _surviving(plan: Plan, best: Deployment) -> Deployment | None:
+    """Find a deployment that survives the failure of any region, if ``best`` does not."""
+    if math.isfinite(best.after_ms):
+        return None
+    others = [each for each in plan.rows if each.protocols == best.protocols and math.isfinite(each.after_ms)]
+    return min(others, key=lambda each: each.after_ms, default=None)
 
-    If ``best`` does not survive a region failure, any deployment that does qualifies.
-    """
-    limit_ms = 1.05 * plan.objective_ms(best) if math.isfinite(best.after_ms) else math.inf
-    near = [each for each in plan.rows if each.protocols == best.protocols and plan.objective_ms(each) <= limit_ms]
-    safest = min(near, key=lambda each: each.after_ms)
-    return safest if safest.after_ms < 0.9 * best.after_ms else None
+
+def _is_todays(plan: Plan, best: Deployment) -> bool:
+    has_roles = best.witnesses or best.learners
+    return plan.today is not None and {*plan.today.replicas} == {*best.replicas} and not has_roles
+
+
+def _action(plan: Plan, best: Deployment) -> str:
+    return "Keep today's replicas" if _is_todays(plan, best) else "Place the replicas"
 
 
 def advice_line(plan: Plan, best: Deployment, *, is_in_list: bool = False) -> str:
     """Say where to place the replicas. ``is_in_list`` means that ``best`` heads a list of deployments by city."""
     where = f"{'as in row 1:' if is_in_list else 'in'} {_where(best, plan.system)}"
-    return f"Place the replicas {where}{_outcome(plan, best)}"
+    return f"{_action(plan, best)} {where}{_outcome(plan, best)}"
 
 
 def _outcome(plan: Plan, best: Deployment) -> str:
