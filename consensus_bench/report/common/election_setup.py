@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import PurePath
 from typing import Any, Final
 
 import msgspec
@@ -46,7 +47,8 @@ def _cluster(scenario: RecordedScenario) -> str:
         return f"{scenario.servers} servers, {scenario.down} down"
     survivors = scenario.servers - scenario.down
     down = f", with {joined(cities[survivors:])} down" if scenario.down else ""
-    return f"{scenario.servers} servers: {joined(cities[:survivors])}{down}"
+    matrix = f" ({PurePath(scenario.topology).name})" if scenario.topology else ""
+    return f"{scenario.servers} servers{matrix}: {joined(cities[:survivors])}{down}"
 
 
 def _named_conditions(conditions: _Conditions) -> Iterator[str]:
