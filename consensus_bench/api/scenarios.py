@@ -13,7 +13,7 @@ from consensus_bench.api.keywords import plain, with_examples
 from consensus_bench.api.saved_comparisons import taken_by
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
-from consensus_bench.experiments.config.chosen_lengths import chosen_lengths, without_chosen_lengths
+from consensus_bench.experiments.config.chosen_lengths import CHOSEN_LENGTHS, chosen_lengths, without_chosen_lengths
 from consensus_bench.experiments.config.fields import Config, Flags
 from consensus_bench.experiments.config.flag_values import options_by_protocol
 from consensus_bench.experiments.config.groups import with_grouped_default
@@ -56,6 +56,8 @@ class Source(NamedTuple):
         except ConfigError as error:
             raise ConfigError(f"{self.where}: {error}") from error
 
+        if self._is_plan and _replaces_rate(Source({}).overridden(overrides, kind)):
+            source = source._replace(data=merged(source.data, {"workload": {"rate": 0}}))
         given = source.overridden(overrides, kind)
         settings = kind.of(kind.with_implied(given), self.where)
         if not isinstance(settings, Scenario) or has_full_lengths(given):
@@ -67,9 +69,14 @@ class Source(NamedTuple):
             return sized
         return replace(sized, chosen_lengths=chosen_lengths(sized, given))
 
+    @property
+    def _is_plan(self) -> bool:
+        """Of the files that have chosen lengths, only those of ``plan`` name no sweeps."""
+        return CHOSEN_LENGTHS in self.data and "load_rates" not in self.data
+
     def _keeps_lengths(self, kind: type[Config], overrides: Mapping[str, Any]) -> bool:
-        """Whether the chosen lengths still apply. Of the files that have any, only a plan names no sweeps."""
-        neutral = ("name",) if "load_rates" in self.data else _NEUTRAL_IN_PLAN
+        """Whether the chosen lengths still apply."""
+        neutral = _NEUTRAL_IN_PLAN if self._is_plan else ("name",)
         given = (kind.setting(name) for name, value in overrides.items() if value is not None)
         is_same = all(each and (each.key in neutral or not each.affects_results) for each in given)
         return is_same and kind.command == self.kind
@@ -94,6 +101,13 @@ class Source(NamedTuple):
         """
         for note in self.notes:
             print_note(note)
+
+
+def _replaces_rate(changes: Mapping[str, Any]) -> bool:
+    """Whether ``changes`` ask for a closed loop, or for a study of the maximum throughput."""
+    tables = (changes.get("workload"), changes.get("vary"))
+    has_clients = any(isinstance(table, Mapping) and "clients" in table for table in tables)
+    return has_clients or changes.get("kind") == "throughput"
 
 
 ScenarioLike: TypeAlias = Scenario | Source | Path | str | None

@@ -33,6 +33,7 @@ CHEAP = {
     "experiments.placement.simulate.CRASHES": 2,
     "experiments.placement.system_downtime._TRIALS": 1,
     "experiments.placement.steady_state._TAIL_SAMPLES": 10,
+    "experiments.placement.steady_state._SAVED_SECONDS": 1,
     "experiments.placement.traffic._OPERATIONS": 10,
     "report.placement.text.SHOWN": 1,
     "checking.soak.scenarios.MAX_OPERATIONS": 50,

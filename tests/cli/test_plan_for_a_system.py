@@ -115,7 +115,7 @@ def test_without_enough_counters_every_output_has_the_query(tmp_path, text, verd
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("uptime", "flags", "rate", "duration"),
-    [(1e5, "", 10, 300), (1e5, "--read-percent 75", 40, 75), (1e4, "", 100, 16), (0, "", 200, 16)],
+    [(1e5, "", 10, 602), (1e5, "--read-percent 75", 40, 502), (1e4, "", 100, 202), (0, "", 200, 102)],
 )
 def test_the_load_defaults_to_that_of_the_scrape(tmp_path, uptime, flags, rate, duration):
     _, data = run(tmp_path, *ZONES, *flags.split(), text=scrape(uptime=uptime))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from statistics import fmean, median
+from statistics import median
 from typing import Final
 
 from msgspec.structs import replace
@@ -36,7 +36,7 @@ _FAULT_AT: Final = 2
 _LONGEST_ELECTION: Final = 10
 """The earliest crash, and how long a trial waits for a new leader, in minimum election timeouts."""
 _SETTLE_S: Final = 1.5
-"""Long enough to measure the latency after recovery."""
+"""A trial ends this long after its recovery."""
 
 
 @phase("measuring each group of users' downtime")
@@ -57,19 +57,19 @@ def simulated_failures(
         failure: _measured(failure, demand, deployment, group, [results[trial.key] for trial in group])
         for failure, group in planned.items()
     }
-    if plan.has_own_load:
-        measured = {failure: _under_own_load(plan, demand, each) for failure, each in measured.items()}
+    measured = {failure: _under_own_load(plan, demand, conditions, each) for failure, each in measured.items()}
     return [measured.get(failure, failure) for failure in failures]
 
 
-def _under_own_load(plan: Plan, demand: Demand, failure: Failure) -> Failure:
-    """Measure the latency under each next leader again, because the trials have a light load of small writes."""
+def _under_own_load(plan: Plan, demand: Demand, conditions: Conditions, failure: Failure) -> Failure:
+    """Measure the latency under each next leader in a run of its own, because the trials have another load."""
     best = plan.rows[0]
     placement = Placement(plan.topology, demand)
+    keys = plan.scenario_keys(best) | conditions.changes(plan.topology, best)
     leaders = []
     violated = set(failure.violated)
     for each in failure.next_leaders:
-        state = steady_state(placement, best, lost=failure.replicas, leader=each.site, **plan.scenario_keys(best))
+        state = steady_state(placement, best, lost=failure.replicas, leader=each.site, **keys)
         leaders.append(replace(each, write_ms=state.mean_ms("write", demand.users)))
         violated.update(state.violated)
     return replace(failure, next_leaders=tuple(leaders), violated=tuple(sorted(violated)))
@@ -145,7 +145,7 @@ def _measured(
         trials=len(results),
         lost_users=_user_downtime(lost_sites, demand, impacts, downtime_of),
         other_users=_user_downtime(other_sites, demand, impacts, of_others),
-        next_leaders=_next_leaders(deployment, demand, impacts) if failure.includes_leader else (),
+        next_leaders=_next_leaders(deployment, impacts) if failure.includes_leader else (),
         violated=tuple(sorted(violated)),
     )
 
@@ -173,22 +173,10 @@ def _user_downtime(
     return UserDowntime(tuple(sites), share, median(samples_ms), max(samples_ms))
 
 
-def _next_leaders(
-    deployment: Deployment, demand: Demand, impacts: Sequence[FaultImpact | None]
-) -> tuple[NextLeader, ...]:
+def _next_leaders(deployment: Deployment, impacts: Sequence[FaultImpact | None]) -> tuple[NextLeader, ...]:
     found = []
     for replica, site in enumerate(deployment.replicas):
         won = [each for each in impacts if each and each.new_leader == replica]
         if won:
-            found.append(NextLeader(site, site in deployment.witnesses, len(won), _write_ms(won, demand)))
+            found.append(NextLeader(site, site in deployment.witnesses, len(won), None))
     return tuple(found)
-
-
-def _write_ms(impacts: Sequence[FaultImpact], demand: Demand) -> float | None:
-    """Return the median trial's mean latency after recovery, with the sites weighted by their shares."""
-    means_ms = []
-    for impact in impacts:
-        by_site = [ms for site in demand.users if (ms := impact.outages[site].after_ms) is not None]
-        if len(by_site) == len(demand.users):
-            means_ms.append(fmean(by_site, list(demand.users.values())))
-    return median(means_ms) if means_ms else None

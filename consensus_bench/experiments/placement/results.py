@@ -83,7 +83,7 @@ class Validation(msgspec.Struct, frozen=True):
     Downtime is that of the worst-hit client site, as the median over the trials. It is infinite if service did not
     resume.
 
-    - ``mean_ms``: the mean latency before any fault, with client sites weighted by their load.
+    - ``mean_ms``: the mean latency without a fault, with client sites weighted by their load.
     - ``leader_dies_ms``: the downtime after a leader crash. EPaxos has no leader, so the crash hits the replica at the
       site that would be best for a leader.
     - ``downtime_ms``: for each region, the downtime after all its replicas crash.
@@ -91,7 +91,8 @@ class Validation(msgspec.Struct, frozen=True):
     - ``other_sites_ms``, ``crashed_site_ms``: for each region, and for a leader crash under the key "leader", the
       downtime of the sites whose nearest replica survived, and of the rest. A key is missing if there is no such site.
     - ``violated``: the names of the violated properties.
-    - ``read_ms``, ``write_ms``: the mean latency of each kind of operation, if the load has reads.
+    - ``read_ms``, ``write_ms``: the mean latency of each kind of operation that the load has.
+    - ``p99_ms``: the p99 of each, or None if it has too few samples.
     """
 
     mean_ms: float
@@ -104,6 +105,7 @@ class Validation(msgspec.Struct, frozen=True):
     crashed_site_ms: dict[str, float] = {}
     read_ms: float | None = None
     write_ms: float | None = None
+    p99_ms: dict[str, float | None] = {}
 
 
 class RoleEffect(msgspec.Struct, frozen=True):
@@ -202,7 +204,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     """The same at the system's default, or nothing if that is recommended."""
     route: Route = DEFAULT_ROUTE
     has_own_load: bool = False
-    """Whether the user gave a rate or a value size. The failure trials then do not show the latency."""
+    """Whether the user gave a rate or a value size. The advice then states its effect."""
     round_robin_ms: list[float] = []
     """For etcd, the mean network latency of its default client in each of the ``shown`` deployments."""
     unmeasured: list[str] = []
@@ -297,8 +299,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, metaclass=RenamedFields):
     def scenario_keys(self, deployment: Deployment) -> dict[str, Any]:
         """The user's settings beyond the demand. The scenario files and every run under the user's load have them."""
         keys = self.conditions_of(deployment).changes(self.topology, deployment)
-        if self.client_timeout_ms != FAILOVER_TIMEOUT_MS:
-            keys["client_timeout_ms"] = self.client_timeout_ms
+        keys["client_timeout_ms"] = self.client_timeout_ms
         return keys | {"workload": {"size": self.value_bytes, "rate": self.rate}}
 
     def objective_ms(self, deployment: Deployment) -> float:

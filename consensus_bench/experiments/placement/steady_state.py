@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import msgspec
 import numpy as np
 
 from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.config.chosen_lengths import CHOSEN_LENGTHS
 from consensus_bench.experiments.config.measured_disks import PERCENTILES_KEY
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import main_settings
@@ -30,9 +30,10 @@ from consensus_bench.experiments.metrics.latency import (
     LatencySamples,
     column,
     summarise,
-    weighted_percentile_ms,
+    with_stalls,
 )
-from consensus_bench.experiments.placement.results import DEFAULT_RATE
+from consensus_bench.experiments.metrics.weighted import weighted
+from consensus_bench.experiments.placement.results import DEFAULT_RATE, Plan
 from consensus_bench.experiments.placement.simulate import after_loss, bypassing_learners, scenario_of
 from consensus_bench.experiments.runs.limits import Limit, LimitVerdict, Measurements, verdicts
 from consensus_bench.experiments.runs.measure import run_and_check, window_of
@@ -65,6 +66,8 @@ _TAIL_SAMPLES: Final = 1000
 _MAX_TAIL_OPERATIONS: Final = 20_000
 TAIL_SECONDS: Final = (2, 600)
 """The shortest and the longest measurement of a p99."""
+_SAVED_SECONDS: Final = 15
+"""A saved scenario measures for as long as a default comparison, or above ``DEFAULT_RATE`` for as many operations."""
 
 
 class _SteadyState(NamedTuple):
@@ -73,6 +76,8 @@ class _SteadyState(NamedTuple):
     sites: dict[str, dict[str, Latencies]]
     violated: tuple[str, ...]
     samples: dict[str, dict[str, LatencySamples]]
+    together: dict[str, Latencies]
+    """Over all sites, by kind."""
 
     @property
     def is_overloaded(self) -> bool:
@@ -81,25 +86,39 @@ class _SteadyState(NamedTuple):
 
     def p99_ms(self, kind: str, weights: Mapping[str, float]) -> float | None:
         """Return the p99 in which each client site has its weight, or None if there are too few samples."""
-        sites = [site for site, kinds in self.samples.items() if kind in kinds and len(kinds[kind].elapsed_ns)]
-        samples = [self.samples[site][kind] for site in sites]
-        if sum(len(each.elapsed_ns) for each in samples) < samples_needed("p99_ms"):
-            return None
-        if any(self.sites[site][kind].p50_ms == math.inf for site in sites):  # the backlog grows
-            return math.inf
-        return weighted_percentile_ms(samples, [weights[site] for site in sites], 0.99)
+        count = sum(len(kinds[kind].elapsed_ns) for kinds in self.samples.values() if kind in kinds)
+        return self._weighted(kind, weights).get("sites_p99_ms") if count >= samples_needed("p99_ms") else None
 
     def mean_ms(self, kind: str, weights: Mapping[str, float]) -> float | None:
-        """Return the weighted mean over the client sites, or None if no operation of ``kind`` completed."""
-        means = {site: kinds[kind].mean_ms for site, kinds in self.sites.items() if kind in kinds}
-        known = {site: ms for site, ms in means.items() if ms is not None}
-        return fmean(known.values(), [weights[site] for site in known]) if known else None
+        """Return the weighted mean over the client sites, or None if one has no operation of ``kind``."""
+        return self._weighted(kind, weights).get("sites_mean_ms")
+
+    def _weighted(self, kind: str, weights: Mapping[str, float]) -> dict[str, float]:
+        """Summarize the run as ``compare`` does."""
+        if kind not in self.together:
+            return {}
+        samples = [kinds[kind] for kinds in self.samples.values()]
+        return weighted(samples, [weights[site] for site in self.samples], self.together[kind])
 
 
 def latency_limit(limit: Limit) -> LatencyLimit:
     """Translate a limit on one of ``LIMITED`` for the search."""
     kind, name = split_kind(limit.measure)
     return LatencyLimit(limit.protocol, kind, _PERCENTILES[name], limit.value)
+
+
+def saved_scenario(plan: Plan, demand: Demand, deployment: Deployment, limits: Sequence[Limit]) -> dict[str, Any]:
+    """Return the scenario that ``plan`` saves for ``deployment``, and from whose first seed it takes the latencies."""
+    same_replicas = plan.led is not None and plan.led.replicas == deployment.replicas
+    scenario = scenario_of(plan.topology, demand, deployment, plan.timeouts if same_replicas else None)
+    scenario = merged(scenario, plan.scenario_keys(deployment))
+
+    operations = _operations_needed(demand, limits if deployment == plan.rows[0] else ())
+    rate = max(plan.rate, operations / _LONGEST_S)
+    usual_s = _SAVED_SECONDS * min(1, DEFAULT_RATE / rate)
+    measured_s = math.ceil(max(usual_s, operations / rate, _tail_seconds(demand, rate, scenario["profile"])))
+    lengths = {"warmup": _WARMUP_S, "duration": _WARMUP_S + measured_s}
+    return merged(scenario, {"workload": {"rate": rate}, **lengths, CHOSEN_LENGTHS: lengths})
 
 
 @phase("measuring reads and writes")
@@ -112,7 +131,7 @@ def steady_state(
     lost: Sequence[str] = (),
     **changes: Any,
 ) -> _SteadyState:
-    """Simulate the first of the deployment's protocols under an open loop, for long enough to judge ``limits``.
+    """Simulate the deployment's main protocol under an open loop, for long enough to judge ``limits``.
 
     ``with_tail`` also asks for a p99. The replicas at the sites ``lost`` are down. ``changes`` are keys of the
     scenario, including its load.
@@ -120,19 +139,20 @@ def steady_state(
     demand = placement.demand
     operations = _operations_needed(demand, limits)
     rate = max(changes.get("workload", {}).get("rate", DEFAULT_RATE), operations / _LONGEST_S)
-    first = msgspec.structs.replace(deployment, protocols=deployment.protocols[:1])
-    scenario = scenario_of(placement.topology, demand, first)
+    scenario = scenario_of(placement.topology, demand, deployment)
+    profile = changes.get("profile", {})
 
     def measured_at(rate: float) -> _SteadyState:
         measured_s = max(operations / rate, 1.0)
-        if with_tail:
-            measured_s = max(measured_s, _tail_seconds(demand, rate, changes.get("profile", {})))
+        if with_tail or _may_stall(profile):
+            measured_s = max(measured_s, _tail_seconds(demand, rate, profile))
         keys = {"warmup": _WARMUP_S, "duration": _WARMUP_S + measured_s, **changes}
         setup = prepare(make_scenario(merged(scenario, merged(keys, {"workload": {"rate": rate}}))))
-        settings = main_settings(setup, setup.entries[0], 1)
+        entry = next(each for each in setup.entries if each.label == deployment.main_protocol)
+        settings = main_settings(setup, entry, 1)
         if lost:
             settings = after_loss(settings, [deployment.replicas.index(site) for site in lost])
-        if rate >= _PILOT_RATES[0]:
+        if rate >= _PILOT_RATES[0] and not _may_stall(profile):
             settings = msgspec.structs.replace(settings, drain_s=_HIGH_RATE_DRAIN_S)
         return _measured(settings, demand)
 
@@ -154,22 +174,32 @@ def _operations_needed(demand: Demand, limits: Sequence[Limit]) -> float:
     return len(demand.users) * min(_MARGIN * max(*needed, _MEAN_SAMPLES), _MAX_OPERATIONS)
 
 
-def _tail_seconds(demand: Demand, rate: float, profile: Container[str]) -> float:
+def _may_stall(profile: str | Mapping[str, Any]) -> bool:
+    """Whether any replica has a measured disk, whose few stalls determine the mean and the p99."""
+    if isinstance(profile, str):
+        return False
+    return any(PERCENTILES_KEY in machine for machine in (profile, *profile.get("sites", {}).values()))
+
+
+def _tail_seconds(demand: Demand, rate: float, profile: str | Mapping[str, Any]) -> float:
     operations = min(_TAIL_SAMPLES / min(_shares(demand).values()), _MAX_TAIL_OPERATIONS)
-    if PERCENTILES_KEY in profile:  # a few stalls of a measured disk determine the p99
+    if _may_stall(profile):
         operations = _MAX_TAIL_OPERATIONS
     return min(max(operations / rate, TAIL_SECONDS[0]), TAIL_SECONDS[1])
 
 
 def _measured(settings: Settings, demand: Demand) -> _SteadyState:
     table, violated = _operations(settings, demand)
+    window = with_stalls(window_of(settings), table)
+    kinds = kinds_in(table)
     sites = {}
     samples = {}
     for number, site in enumerate(demand.users):
         rows = table[column(table, "site") == number]
-        samples[site] = samples_by_kind(rows, window_of(settings), "execute", kinds_in(rows))
+        samples[site] = samples_by_kind(rows, window, "execute", kinds)
         sites[site] = {kind: summarise(each) for kind, each in samples[site].items()}
-    return _SteadyState(sites, violated, samples)
+    together = {kind: summarise(each) for kind, each in samples_by_kind(table, window, "execute", kinds).items()}
+    return _SteadyState(sites, violated, samples, together)
 
 
 def _operations(settings: Settings, demand: Demand) -> tuple[Table, tuple[str, ...]]:
@@ -197,9 +227,9 @@ def _run(settings: Settings) -> tuple[Table, tuple[str, ...]]:
 def tail_latency(
     placement: Placement, deployment: Deployment, rate: float, size: int, limits: Sequence[Limit] = (), **changes: Any
 ) -> tuple[dict[str, float | None], tuple[str, ...]]:
-    """Return the p99 of each kind of operation at a total of ``rate`` per second, and the violated properties.
+    """Retired: use ``steady_state``.
 
-    The run is the one that judges ``limits``, so that the two cannot disagree.
+    Return the p99 of each kind of operation at a total of ``rate`` per second, and the violated properties.
     """
     demand = placement.demand
     changes = merged(changes, {"workload": {"rate": rate, "size": size}})

@@ -15,6 +15,7 @@ from consensus_bench.report.common.formatting import joined, seconds
 from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.report.common.page import Section, Table
 from consensus_bench.report.placement.names import cities, city, outage, span
+from consensus_bench.simulation.profiles import find_profile
 
 _MOST_NAMED_SITES: Final = 2
 _HARDLY_SLOWER: Final = 1.05
@@ -116,6 +117,8 @@ def _latencies(plan: Plan) -> Iterator[str]:
         yield Note(f"{usual}. After {cause}, this load can overload the cluster.")
     elif after:
         yield f"{usual}, and {after} ms after {cause}."
+        if find_profile(plan.profile).fsync_percentiles_ms:
+            yield condition("These means include the disk's stalls, which vary from run to run.")
 
 
 def _latency_span(leaders: Iterable[NextLeader]) -> str:

@@ -104,8 +104,9 @@ def latency_section(plan: Plan) -> Section:
     text = [f"After failure: {OBJECTIVES[plan.objective]} after {failure}."]
     if plan.validations:
         columns.append("simulated")
-        fsync_ms = find_profile(plan.profile).fsync_ms
-        text.append(f"Simulated: mean latency with CPU, network and disk overhead, such as {fsync_ms:g} ms per fsync.")
+        machines = find_profile(plan.profile)
+        overhead = f"{machines.name}, with {machines.fsync_ms:g} ms per fsync"
+        text.append(f"Simulated: mean latency at {plan.rate:,g} ops/s on {overhead}.")
     columns += kinds
     if plan.round_robin_ms:
         columns.append("default client")

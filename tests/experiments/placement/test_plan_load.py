@@ -8,6 +8,9 @@ import pytest
 from blank_figures import skip_rendering
 
 import consensus_bench
+from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.placement.steady_state import steady_state
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.placement import Demand, Placement
@@ -22,6 +25,8 @@ SHORT = {
     "failure_trials._ELECTION_TRIALS": 1,
     "failure_trials.TRIALS": 1,
     "steady_state._TAIL_SAMPLES": 200,
+    "steady_state._SAVED_SECONDS": 2,
+    "steady_state._MAX_TAIL_OPERATIONS": 1500,
     "traffic._OPERATIONS": 10,
 }
 
@@ -34,7 +39,31 @@ def plan(monkeypatch, tmp_path):
     for name, value in SHORT.items():
         monkeypatch.setattr(f"consensus_bench.experiments.placement.{name}", value)
     fixed = {"candidates": SITES, "replicas": 3, "limits": ["write_p99_ms=25"], "size": "1MB", "jobs": 1}
-    return lambda **settings: consensus_bench.plan(SITES[:1], out=tmp_path, **fixed, **settings)
+    return lambda users=SITES[:1], **settings: consensus_bench.plan(users, out=tmp_path, **fixed | settings)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"protocols": ["epaxos"], "conflict": 30},
+        {"protocols": ["multi-paxos", "raft"], "read_percent": 60, "read_by": "lease", "route": "leader", "rate": 90},
+        {"system": "consul", "limits": ["p999_ms=500"], "rate": 2000},
+        {"system": "etcd", "profile": {"fsync_percentiles_ms": {"p50": 1, "p99": 25, "p999": 1500, "max": 4000}}},
+    ],
+)
+def test_compare_on_the_saved_scenario_gives_the_latencies_of_the_plan(plan, settings, tmp_path):
+    result = plan({SITES[0]: 5, SITES[2]: 2}, **{"limits": [], "size": 16} | settings)
+    simulated = result.plan.validation_of(result.best)
+
+    compared = consensus_bench.compare(result.scenario, runs=1, no_sweeps=True, jobs=1, out=tmp_path / "compared")
+    rows = compared.run.summary.set_index(["protocol", "seed", "site", "metric"])
+    row = rows.loc[result.best.main_protocol, "ALL", "ALL", "execute"]
+    assert compared.run.recorded.scenario.client_timeout_ms == result.plan.client_timeout_ms
+    assert result.best.mean_ms < simulated.mean_ms < math.inf
+    assert [simulated.mean_ms, simulated.write_ms, simulated.p99_ms["write"]] == pytest.approx(
+        [row["sites_mean_ms"], row["write_sites_mean_ms"], row["write_sites_p99_ms"]]
+    )
 
 
 @pytest.mark.slow
@@ -60,6 +89,13 @@ def test_a_load_beyond_the_capacity_exceeds_the_limit(plan, settings):
     assert "overloaded" in result._repr_html_()
     assert ("batch_size=100" in result._repr_html_()) == ("system" in settings)
     assert json.dumps(result.to_dict(), allow_nan=False)
+
+
+def test_a_plans_load_and_length_give_way_to_another_question(plan):
+    saved = read_scenario(plan(protocols=["raft"], size=16, no_proof=True).scenario)
+    changes = ({"runs": 1}, {"clients": 2}, {"clients": 2, "rate": 5})
+    assert [saved.settings(Scenario, each).workload.rate for each in changes] == [200, 0, 5]
+    assert [saved.settings(kind, {}).duration for kind in (Scenario, Failover)] == [4, Failover().duration]
 
 
 def test_the_latency_after_a_loss_is_that_of_the_remaining_replicas():

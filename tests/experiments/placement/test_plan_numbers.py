@@ -180,7 +180,7 @@ def test_the_scenario_of_a_plan(golden):
     plan = ranked_plan(**ABC, witnesses="D", replicas=5, per_region=2, system="vault", client_timeout=700, rate=9)
     best = plan.rows[0]
     assert plan.scenario_keys(best)["client_timeout_ms"] == 700
-    assert "client_timeout_ms" not in ranked_plan().scenario_keys(best)
+    assert ranked_plan().scenario_keys(best)["client_timeout_ms"] == 3000
 
     slower = replace(plan, timeouts=plan.timeouts.scaled(4))
     assert (plan.timeout_factor, slower.timeout_factor) == (1, 4)
@@ -408,7 +408,7 @@ def test_only_clients_of_the_leader_wait_for_their_timeout(route, least_s, most_
     """The timeout is longer than a trial would otherwise be."""
     plan = ranked_plan(users={"A": 1}, protocols=["raft"], route=route, client_timeout=15_000, **ABC)
     monkeypatch.setattr(system_downtime, "_TRIALS", 1)
-    plan = planning._with_systems(plan, placed()[0], [], silent, 1)
+    plan = planning._with_systems(plan, silent, 1)
     assert least_s < plan.system_downtimes["etcd"].median_ms / 1000 < most_s
 
 
