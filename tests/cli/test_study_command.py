@@ -68,7 +68,7 @@ def test_a_violation_prints_a_replay_command(tmp_path: Path, monkeypatch: pytest
     assert [each["purpose"] for each in json.loads(result.stdout)["violations"]] == ["clients=2"]
     again = study(*QUICK, *args[:-1])
     prefixes = [line.partition(":")[0] for line in again.stdout.splitlines() if line]
-    assert (again.exit_code, prefixes[-3:]) == (1, ["VIOLATED", "Report", "Next"]), (
+    assert (again.exit_code, prefixes[-4:]) == (1, ["VIOLATED", "Safety checks", "Report", "Next"]), (
         "a violation suppresses the latencies"
     )
 

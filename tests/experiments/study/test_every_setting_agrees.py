@@ -83,6 +83,7 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "failover:client_timeout": (10000, 500), "failover:read_by": ("log", "local", READS),
     "failover:groups": (1, 3, GROUPS), "failover:route": ("nearest", "leader"), "throughput:size": (16, 65536),
     "epaxos.toq": (False, True, {"options": {"epaxos": {"rules": "sosp13"}}}),
+    "compare:raft.respond_on_quorum": (True, False, {"faults": "slow-fsync:leader@0", "protocols": ["raft"]}),
     "compare:fault.delay_ms": (0, 40, {"faults": "slow-link:leader@0"}),
 }
 # fmt: on
