@@ -13,7 +13,7 @@ from consensus_bench.api.keywords import plain, with_examples
 from consensus_bench.api.saved_comparisons import taken_by
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
-from consensus_bench.experiments.config.chosen_lengths import CHOSEN_LENGTHS, chosen_lengths, without_chosen_lengths
+from consensus_bench.experiments.config.chosen import CHOSEN, chosen_values, without_chosen
 from consensus_bench.experiments.config.fields import Config, Flags
 from consensus_bench.experiments.config.flag_values import options_by_protocol
 from consensus_bench.experiments.config.groups import with_grouped_default
@@ -50,7 +50,7 @@ class Source(NamedTuple):
         if kind is Scenario and self.kind != Scenario.command:
             raise ConfigError(f"{self.where or 'scenario'}: is not a comparison; run it with {self.kind}()")
         try:
-            stated = self.data if self._keeps_lengths(kind, overrides) else without_chosen_lengths(self.data)
+            stated = self.data if self._keeps_lengths(kind, overrides) else without_chosen(self.data)
             data = taken_by(kind, stated, overrides) if self.kind == Scenario.command else stated
             source = self._replace(data=dict(kind.from_file(data)))
         except ConfigError as error:
@@ -67,12 +67,12 @@ class Source(NamedTuple):
         sized = settings.of({**kind.with_implied(given), **lengths}, self.where) if lengths else settings
         if given.get(FORMER_LENGTHS):
             return sized
-        return replace(sized, chosen_lengths=chosen_lengths(sized, given))
+        return replace(sized, chosen=chosen_values(sized, given))
 
     @property
     def _is_plan(self) -> bool:
         """Of the files that have chosen lengths, only those of ``plan`` name no sweeps."""
-        return CHOSEN_LENGTHS in self.data and "load_rates" not in self.data
+        return CHOSEN in self.data and "load_rates" not in self.data
 
     def _keeps_lengths(self, kind: type[Config], overrides: Mapping[str, Any]) -> bool:
         """Whether the chosen lengths still apply."""

@@ -3,6 +3,7 @@
 import tomllib
 
 import pytest
+from released import unpack
 
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.experiments.config.scenario import Scenario
@@ -30,6 +31,16 @@ def read(folder, kind, *lines):
 def test_a_scenario_has_the_matrix_of_its_version(kind, version, matrix, tmp_path):
     assert read(tmp_path, kind, f"version = {version}").topology == matrix
     assert read(tmp_path, kind, f"version = {version}", 'topology = "gcp-2019"').topology == "gcp-2019"
+
+
+@pytest.mark.parametrize(
+    ("name", "kind"), [("compare/scenario", Scenario), ("failover/scenario", Failover), ("plan/plan", Scenario)]
+)
+def test_a_released_scenario_keeps_its_matrix_and_lengths_with_a_further_flag(name, kind, tmp_path):
+    file = unpack("0.10.0", f"{name}.toml", tmp_path)
+    stated = {"duration": 16, "warmup": 1} | tomllib.loads(file.read_text())
+    found = read_scenario(file).settings(kind, {"runs": 5})
+    assert (found.topology, found.duration, found.warmup) == ("aws-2025", stated["duration"], stated["warmup"])
 
 
 @BY_VERSION

@@ -40,6 +40,8 @@ _CONFLICT_SHARE: Final = 0.4
 _NEARBY_ROUND_S: Final = 0.02
 """Up to this length of a round, a run has the short warm-up, and a trial the short timing."""
 _SHORT_WARMUP_S: Final = 0.5
+_WARMUP_ROUNDS: Final = 10
+"""Between regions, the short warm-up suffices if it has this many rounds."""
 _SHORT_TRIAL: Final = {"warmup": _SHORT_WARMUP_S, "at": 1.0, "settle": 1.0}
 """The outage itself depends on timers. The end state is judged by the last second."""
 
@@ -72,8 +74,10 @@ def _comparison_lengths(
 ) -> dict[str, float]:
     workload = scenario.workload
     rounds: float = _ROUNDS_BETWEEN_REGIONS
+    starts_soon = _WARMUP_ROUNDS * round_s <= _SHORT_WARMUP_S
     if _is_one_region(scenario, geography):
         rounds = _ROUNDS * max(1, _CLIENTS / workload.clients)
+        starts_soon = round_s <= _NEARBY_ROUND_S
     measured_s = max(_SHORTEST_S, round(rounds * round_s, 1))
     usual = Scenario()
     if measured_s >= usual.duration - usual.warmup:
@@ -89,7 +93,7 @@ def _comparison_lengths(
     has_events = scenario.faults or scenario.nemesis is not None or scenario.processes
     is_full = has_events or workload.rate or measured_s >= usual.duration - usual.warmup
     if not (is_full or scenario.min_distance_km):  # the best sites would be far apart
-        keeps_warmup = "warmup" in given or round_s > _NEARBY_ROUND_S
+        keeps_warmup = "warmup" in given or not starts_soon
         lengths["warmup"] = scenario.warmup if keeps_warmup else _SHORT_WARMUP_S
         lengths["duration"] = round(lengths["warmup"] + measured_s, 2)
     return {key: seconds for key, seconds in lengths.items() if key not in given and seconds < getattr(scenario, key)}

@@ -208,8 +208,8 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, shared.OUT] = ""
     limits: Annotated[tuple[str, ...], shared.LIMITS] = ()
-    chosen_lengths: dict[str, float] = msgspec.field(default_factory=dict)
-    """The lengths that the command chose itself. This is a record for the saved scenario, and not a setting."""
+    chosen: dict[str, Any] = msgspec.field(default_factory=dict)
+    """The values that the command chose itself. This is a record for the saved scenario, and not a setting."""
 
     shorthands: ClassVar[tuple[Setting, ...]] = (
         Setting("Run this many clients per site, each with one operation in flight.", "COUNT", "Load", common=True,

@@ -11,7 +11,7 @@ import msgspec
 import numpy as np
 
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.config.chosen_lengths import CHOSEN_LENGTHS
+from consensus_bench.experiments.config.chosen import CHOSEN
 from consensus_bench.experiments.config.measured_disks import PERCENTILES_KEY
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import main_settings
@@ -118,7 +118,7 @@ def saved_scenario(plan: Plan, demand: Demand, deployment: Deployment, limits: S
     usual_s = _SAVED_SECONDS * min(1, DEFAULT_RATE / rate)
     measured_s = math.ceil(max(usual_s, operations / rate, _tail_seconds(demand, rate, scenario["profile"])))
     lengths = {"warmup": _WARMUP_S, "duration": _WARMUP_S + measured_s}
-    return merged(scenario, {"workload": {"rate": rate}, **lengths, CHOSEN_LENGTHS: lengths})
+    return merged(scenario, {"workload": {"rate": rate}, **lengths, CHOSEN: lengths})
 
 
 @phase("measuring reads and writes")

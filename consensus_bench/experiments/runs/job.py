@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.config.chosen_lengths import CHOSEN_LENGTHS
+from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.ignored import ignored_settings, warn_of
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import scenario_toml
@@ -76,7 +76,7 @@ def run_scenario(
     warn_of(ignored_settings(setup).values())
 
     def save_and_do(parts: Checkpoints[R]) -> Done:
-        saved = {**(extra_keys or {}), **identity, CHOSEN_LENGTHS: scenario.chosen_lengths}
+        saved = {**(extra_keys or {}), **with_chosen(scenario)}
         (parts.folder / SCENARIO_FILE).write_text(scenario_toml(saved), encoding="utf-8")
         return do(parts)
 

@@ -9,6 +9,7 @@ from pytest import approx
 from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.experiments.comparison.workloads import alternatives
+from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan, rate_of
@@ -85,7 +86,8 @@ def regions(tmp_path):
     ],
 )
 def test_between_regions_100_rounds_suffice_unless_a_tail_needs_more(changes, measured_s, regions):
-    assert lengths(settings(**regions, **changes)) == (1 + measured_s, 1, 2.1)
+    warmup_s = 1 if measured_s == 15 else 0.5
+    assert lengths(settings(**regions, **changes)) == (warmup_s + measured_s, warmup_s, 2.1)
 
 
 def test_the_default_comparison_keeps_its_lengths():
@@ -160,7 +162,7 @@ def test_an_earlier_file_keeps_the_lengths_that_it_does_not_state(version, tmp_p
 
 def saved(scenario, folder, **edits):
     file = folder / "saved.toml"
-    file.write_text(scenario_toml(scenario.identity() | {"chosen_lengths": scenario.chosen_lengths} | edits))
+    file.write_text(scenario_toml(with_chosen(scenario) | edits))
     return read_scenario(file)
 
 
@@ -182,7 +184,7 @@ def test_a_file_of_version_9_keeps_its_rules(tmp_path, regions):
 def test_a_saved_scenario_with_a_flag_runs_like_the_command_with_it(kind, original, flag, tmp_path):
     repeated = saved(settings(kind, **original), tmp_path).settings(kind, flag)
     direct = settings(kind, **original | flag)
-    assert (repeated.identity(), repeated.chosen_lengths) == (direct.identity(), direct.chosen_lengths)
+    assert with_chosen(repeated) == with_chosen(direct)
 
 
 def test_a_length_that_the_user_wrote_is_not_chosen_again(tmp_path):
@@ -191,9 +193,15 @@ def test_a_length_that_the_user_wrote_is_not_chosen_again(tmp_path):
     assert timed.settings(Failover, {"zone_rtt": 1}).faults[0].time_ns("at") == 2e9
 
 
+@pytest.mark.parametrize(("given", "first"), [({}, "eu-west-3a"), ({"client_sites": ["Virginia:3"]}, "us-east-1a")])
+def test_saved_clients_move_with_the_replicas_unless_they_were_placed(given, first, tmp_path):
+    source = saved(prepare(settings(**given)).scenario, tmp_path)
+    assert prepare(source.settings(Scenario, {"sites": ["Paris:3"]})).client_sites[0] == first
+
+
 def test_a_plans_lengths_hold_for_other_runs_but_not_for_a_fault(tmp_path):
     file = tmp_path / "plan.toml"
-    file.write_text("version = 10\nrate = 5\nduration = 600\nchosen_lengths.duration = 600")
+    file.write_text("version = 10\nrate = 5\nduration = 600\nchosen.duration = 600")
     assert read_scenario(file).settings(Scenario, {"runs": 1, "no_sweeps": True}).duration == 600
     assert read_scenario(file).settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
     assert read_scenario(file).settings(Failover, {}).duration == 20
@@ -204,7 +212,7 @@ def test_a_run_saves_which_lengths_it_chose(tmp_path):
     run_experiment("compare", None, ZONES | brief)
     source = read_scenario(tmp_path / "scenario.toml")
     assert source.settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
-    assert source.settings(StudyOptions, {}).data.keys().isdisjoint({"duration", "chosen_lengths"})
+    assert source.settings(StudyOptions, {}).data.keys().isdisjoint({"duration", "chosen"})
 
 
 @pytest.mark.parametrize(
