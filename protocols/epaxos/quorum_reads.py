@@ -18,7 +18,7 @@ key's writes, and retransmission is independent of batching.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Command, Context, Key, Message, State
 from consensus_bench.protocols.epaxos.attributes import Dependencies, union
@@ -47,6 +47,7 @@ class ReadReply(Message, frozen=True):
 class ReadQueryBatch(Message, frozen=True):
     """``ReadQuery`` for each of ``keys``, in consecutive rounds that start at ``round``."""
 
+    drawn_with: ClassVar[str] = "ReadQuery"
     process: int
     round: int
     keys: tuple[Key, ...]
@@ -55,6 +56,7 @@ class ReadQueryBatch(Message, frozen=True):
 class ReadReplyBatch(Message, frozen=True):
     """``ReadReply`` for each key of a ``ReadQueryBatch``."""
 
+    drawn_with: ClassVar[str] = "ReadReply"
     process: int
     round: int
     writes_by_key: tuple[Dependencies, ...]

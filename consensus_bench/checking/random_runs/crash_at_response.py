@@ -90,7 +90,7 @@ class CrashAtResponse(Storylines):
         missed = random.choice(_MISSED_REQUEST)
         if random.random() < 0.5:
             random.shuffle(world.in_flight)
-        withheld = [kind for kind in self.protocol.messages if random.random() < 0.5]
+        withheld = self.draw_message_types(0.5)
         for _ in range(MAX_ROUNDS * self.size * count):
             if len(self.clients.open) <= earlier or not world.in_flight:
                 break

@@ -13,7 +13,7 @@ from consensus_bench.checking.harness.world import Packet
 from consensus_bench.checking.random_runs.faults import EpisodeFaults
 from consensus_bench.checking.random_runs.message_archive import MessageArchive
 from consensus_bench.checking.random_runs.random_run import STEP_NS, RandomRun
-from consensus_bench.contract import Replica, ReplicaId, Snapshot, ns
+from consensus_bench.contract import Message, Replica, ReplicaId, Snapshot, ns
 
 MAX_DELIVERIES: Final = 120
 """The delivery limit per exchange, since some exchanges never end."""
@@ -89,8 +89,16 @@ class GroupRun(RandomRun[EpisodeFaults]):
         sides = random.random() < TWO_SIDES
         self._sides = [sides and random.random() < 0.5 for _ in range(self.size)]
         """Each replica's side. Groups prefer replicas on the initiator's side."""
-        self._slow = {kind for kind in self.protocol.messages if random.random() < faults.slow}
+        self._slow = self.draw_message_types(faults.slow)
         """Message types that are usually delayed."""
+
+    def draw_message_types(self, probability: float) -> set[type[Message]]:
+        """Draw each type with ``probability``. One that names another in ``drawn_with`` shares its outcome, so that it
+        can be added to a protocol without changing the schedule of any seed."""
+        kinds = self.protocol.messages
+        names = [kind.__name__ for kind in kinds if not hasattr(kind, "drawn_with")]
+        drawn = {name for name in names if self.random.random() < probability}
+        return {kind for kind in kinds if getattr(kind, "drawn_with", kind.__name__) in drawn}
 
     # --- groups -------------------------------------------------------------------------------------------------------
 

@@ -11,6 +11,8 @@ import raft_mutants
 from paxos_network import Network, damage_disk, put, violated
 
 from consensus_bench.contract import OPERATOR, ChangeMembers, Command, PropertyViolated
+from consensus_bench.contract.context import SET_TIMER
+from consensus_bench.contract.steps import Request, step
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
@@ -119,6 +121,13 @@ def test_requests_share_a_round_unless_they_have_waited_already(protocol: Any, o
     network.flush()
     assert network.values[first] == network.values[second] == A.value
     assert network.deliveries == 2 * 2 + rounds * 4
+
+
+@pytest.mark.parametrize(("batch_ms", "timers"), [(0.0, 3), (5.0, 1)])
+def test_later_reads_prolong_the_wait_for_the_cpu_but_not_a_timeout(batch_ms: float, timers: int) -> None:
+    epaxos = Batched(EPaxos, {**QUORUM, "batch_ms": batch_ms}).replica(0)
+    effects = [effect for read in gets("xyz") for effect in step(epaxos, Request(read))]
+    assert effects == [(SET_TIMER, "round", (batch_ms * 1e6,) * 2)] * timers
 
 
 def late_read(protocol: Any, settings: Any, event: str = "nothing", flushes: bool = False) -> tuple[Batched, Command]:
