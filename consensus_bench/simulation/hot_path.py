@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract import Command, Context, Load, Message, Snapshot, apply, image
 from consensus_bench.contract.context import FORGET, PERSIST, Effect, require_get
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.replies import check_reply, speculate
 from consensus_bench.contract.values import FRAME_BYTES, sizer
 from consensus_bench.simulation.clock import Clock
@@ -127,6 +128,7 @@ class SimulatorContext(Context):
         "_received",
         "_relay_ns",
         "_relays",
+        "_relays_after_sync",
         "_request",
         "_request_ns",
         "_request_types",
@@ -220,6 +222,7 @@ class SimulatorContext(Context):
         self._snapshot_fields: dict[type, list[str]] = {Snapshot: []}  # for the message types that can hold one
 
         self._relays = world.settings.route != "direct" and not world.protocol.counts_replies
+        self._relays_after_sync: bool = option_value(world.options, "forward_after_sync", False)
         self._follows_leader = world.follows_leader
         self.leader_for: Callable[[Command, int, int], int] | None = None
         """With groups, returns the leader that a response names, given its command, its source and the time."""
@@ -894,7 +897,7 @@ class SimulatorContext(Context):
 
         size = RESPONSE_BYTES + self._returned_bytes(command, result)
         if not self._relays or self._owes_response(command):
-            self._respond(command, result, committed_ns, executed_ns, size, self._me, synced)
+            self._respond(command, result, committed_ns, executed_ns, size, self._me, self._awaited if synced else -1)
         else:
             self._relay_result(command, result, committed_ns, executed_ns, size, synced)
 
@@ -908,7 +911,7 @@ class SimulatorContext(Context):
             size += self._returned_bytes(command, result)
         self._await_writes()
         at_ns = self._visible_ns()
-        self._respond(command, result, at_ns, at_ns, size, self._me, True, message)
+        self._respond(command, result, at_ns, at_ns, size, self._me, self._awaited, message)
 
     def _returned_bytes(self, command: Command, result: int | None) -> int:
         """Return the size of the value in the response to ``command``."""
@@ -939,9 +942,14 @@ class SimulatorContext(Context):
         self._relay_ns = -1
 
     def _on_relayed(self, _context: Context, source: int, message: Relayed) -> None:
+        ready_ns = -1
+        if self.blocked_ns > self._now:
+            ready_ns = self._awaited
+        elif self._relays_after_sync:
+            ready_ns = self._disk.long_sync_end(self.cpu_free, 0)  # the end of the fsync in progress
         for command, result, committed_ns, executed_ns, size in message.results:
             if self._owes_response(command):
-                self._respond(command, result, committed_ns, executed_ns, size, source, self.blocked_ns > self._now)
+                self._respond(command, result, committed_ns, executed_ns, size, source, ready_ns)
 
     def _owes_response(self, command: Command) -> bool:
         """Return whether the client waits for ``command`` at this replica, which must then respond."""
@@ -961,10 +969,10 @@ class SimulatorContext(Context):
         executed_ns: int,
         size: int,
         source: int,
-        synced: bool,
+        ready_ns: int,
         reply: Any = None,
     ) -> None:
-        """Send the client a result from replica ``source``. If ``synced``, it waits until ``_awaited``."""
+        """Send the client a result from replica ``source``. It waits until ``ready_ns``; -1 makes it unsynced."""
         self._sent += 1
         self._sent_bytes += size
         cost = self._send_ns + size * self._byte_ps // 1000
@@ -972,10 +980,10 @@ class SimulatorContext(Context):
         self.message_ns += cost
         transmit_ns = size * self._ps_per_byte // 1000
         self._nic_free = (self.cpu_free if self.cpu_free > self._nic_free else self._nic_free) + transmit_ns
-        leave = self._nic.transmit(self.cpu_free, self._awaited if synced else 0, transmit_ns)
+        leave = self._nic.transmit(self.cpu_free, ready_ns, transmit_ns)
 
         link = self._response_links[command.client // self._sessions_per_client]
-        lane = link.synced if synced else link.unsynced
+        lane = link.synced if ready_ns >= 0 else link.unsynced
         arrive = lane.arrival_ns(leave)
 
         callback = link.callback
@@ -1021,7 +1029,7 @@ class SimulatorContext(Context):
         result = stores.read(self._me, command, self._env.now, at_ns)
         size = RESPONSE_BYTES + self._returned_bytes(command, result)
         if not self._relays or self._owes_response(command):
-            self._respond(command, result, at_ns, at_ns, size, self._me, False)
+            self._respond(command, result, at_ns, at_ns, size, self._me, -1)
         else:
             self._relay_result(command, result, at_ns, at_ns, size, False)
 

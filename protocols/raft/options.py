@@ -97,7 +97,8 @@ class RaftOptions(CoreOptions, frozen=True, kw_only=True, forbid_unknown_fields=
     sync_blocks_follower: bool = False
     """The same for a follower, whose clients then wait although a majority does not need its disk."""
     forward_after_sync: bool = False
-    """A follower forwards a request only once its own pending writes are durable, as in etcd."""
+    """A follower forwards a request only once its own pending writes are durable, and its response only after the
+    fsync in progress, as in etcd."""
     polled_timeouts: bool = False
     """Messages from the leader do not reset a follower's timer. Whenever it expires, the follower checks whether the
     leader has been silent for the minimum election timeout, as in hashicorp/raft."""
