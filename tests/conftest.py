@@ -39,9 +39,12 @@ def pytest_collection_modifyitems(config, items):
     items[:] = items[shard - 1 :: shards]
 
 
+def pytest_configure():
+    gc.set_threshold(50_000)  # imports and searches allocate millions of objects, and frequent collections free few
+
+
 def pytest_collection_finish():
     gc.freeze()  # otherwise every full garbage collection traverses all collected tests
-    gc.set_threshold(50_000)  # searches allocate millions of acyclic objects, so frequent collections find nothing
 
 
 def cpu_seconds():

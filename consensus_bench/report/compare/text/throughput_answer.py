@@ -28,6 +28,7 @@ from consensus_bench.report.compare.samples.option_choices import (
 )
 from consensus_bench.report.compare.text.rows import throughput_cell
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.throughput import ANY_OPTIONS, decide_throughput
 
@@ -40,6 +41,7 @@ _CONDITIONS: Final[dict[Choice, str]] = {
 }
 
 
+@remembered
 def maximum_answer(run: ComparisonFolder) -> Answer:
     """The causes explain the row on which the verdict rests."""
     decision = throughput_decision(run)
