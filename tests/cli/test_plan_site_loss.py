@@ -15,6 +15,7 @@ import consensus_bench
 from consensus_bench.cli.plan import command
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario
+from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.placement.failure_trials import simulated_failures
 from consensus_bench.experiments.placement.failures import Failure, NextLeader, UserDowntime
 from consensus_bench.experiments.placement.results import Traffic, Validation
@@ -82,7 +83,7 @@ def test_the_lost_sites_users_wait_at_each_silent_server_and_the_others_for_an_e
 @pytest.mark.slow
 def test_a_tie_breaker_wins_some_elections_and_then_slows_the_writes(monkeypatch):
     elect(monkeypatch, 8)
-    found = failures(**TWO_SITES, system="consul")
+    found = failures(**TWO_SITES, system="consul", rate=20)  # more would wait for the appends in flight
     # Through south, whose quorum now needs the office: 0.8 × 6 + 32 ms. Under the office: 0.8 × 6 + 32 + 32 ms.
     south, office = found["north"].next_leaders
     assert (south.is_tie_breaker, office.is_tie_breaker, south.wins + office.wins) == (False, True, 8)
@@ -163,7 +164,7 @@ def test_the_page_opens_with_the_cities_and_the_terminals_ranking():
         'id="map"'
     )
     ranking = page[page.index('id="ranking"') : page.index('id="opening"')]
-    latencies = [f"{ms:.2g} ms" for ms in (result.best.mean_ms, result.best.worst_ms, result.best.after_ms)]
+    latencies = [f"{rounded(ms)} ms" for ms in (result.best.mean_ms, result.best.worst_ms, result.best.after_ms)]
     assert re.findall("<td.*?>(.*?)</td>", ranking) == ["3", "1 failure", *latencies]
 
 

@@ -11,6 +11,7 @@ from consensus_bench.checking.soak.scenarios import Fixed
 from consensus_bench.experiments.comparison.limits import OF_COMPARISON, exceeded, parse_limits
 from consensus_bench.experiments.elections.run import Elections, prepare, run_elections
 from consensus_bench.experiments.metrics.staleness import StalenessSummary, summarise_staleness
+from consensus_bench.experiments.placement.steady_state import tail_latency
 from consensus_bench.report import load
 from consensus_bench.report.common.caveats import TOO_SHORT, offered_load
 from consensus_bench.report.compare.page.capacity import sweep_bottleneck
@@ -23,6 +24,8 @@ from consensus_bench.report.study.query import mean_latencies
 from consensus_bench.report.study.ranking import Ranking, Rankings
 from consensus_bench.report.winners.decision import unbeaten_tiers
 from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.topology import load_topology
+from consensus_bench.topology.placement import Demand, Placement
 
 
 @pytest.fixture(scope="module")
@@ -111,3 +114,12 @@ def test_the_findings_of_rankings_name_the_winner():
     ranking = Ranking((("epaxos",), ("raft",)), 0.3)
     [sentence] = Rankings(["clients"], 0, "lowest mean", False, {(1,): ranking}).findings()
     assert ("EPaxos" in sentence, "Raft" in sentence) == (True, False)
+
+
+@pytest.mark.slow
+def test_tail_latency():
+    sites = ["us-east-1", "us-east-2", "us-west-2"]
+    placement = Placement(load_topology("aws-2025"), Demand(users={sites[0]: 1.0}))
+    deployment = placement.evaluate(("raft",), sites, 0)
+    p99_ms, violated = tail_latency(placement, deployment, 200, 16, profile="zero", jitter="none", duration=3)
+    assert (p99_ms, violated) == ({"write": pytest.approx(deployment.p99_ms, abs=0.01)}, ())

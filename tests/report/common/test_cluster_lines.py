@@ -12,6 +12,7 @@ from consensus_bench.report.common.cluster_lines import cluster_lines
 from consensus_bench.report.common.conditions import machine_lines
 from consensus_bench.report.compare.terminal import print_summary
 from consensus_bench.report.failover.sections import print_failover
+from consensus_bench.report.study.sections import print_results
 from consensus_bench.report.throughput import print_throughput
 
 CLUSTER = {
@@ -38,6 +39,9 @@ def described(tmp_path_factory):
         ("compare", print_summary, {"rate": 10, "duration": 2, "no_sweeps": True}),
         ("throughput", print_throughput, {"load_rates": []}),
         ("failover", print_failover, {"rate": 20}),
+        ("study", print_results, {"vary": {"size": [8, 16]}, "rate": 10, "duration": 2}),
+        ("study", print_results, {"vary": {"size": [8]}, "kind": "throughput"}),
+        ("study", print_results, {"vary": {"size": [8, 16]}, "kind": "failover", "rate": 20}),
     ],
 )
 def test_each_command_gives_the_lines_of_the_cluster(command, printer, settings, described, tmp_path):
