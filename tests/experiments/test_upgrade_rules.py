@@ -19,6 +19,11 @@ FORMER = {"route": "direct", "method": 1, "profile": "m5-large@1"}
 TIMING = {"at": 5, "settle": 0}
 
 
+def of_version_9(data):
+    """Add what a scenario of version 9 implies, as do all earlier ones."""
+    return scenarios.without_version({"version": 9, **data})
+
+
 @pytest.mark.parametrize(
     ("version", "data", "added"),
     [
@@ -47,10 +52,16 @@ TIMING = {"at": 5, "settle": 0}
 )
 def test_what_a_version_implies(version, data, added):
     found = scenarios.without_version({"version": version, **data})
-    assert found | {"defaults": None} == data | added | {"defaults": None}
+    assert found | {"defaults": None} == of_version_9(data | added) | {"defaults": None}
 
 
-@pytest.mark.parametrize(("version", "off"), [(3, 9), (4, 5), (5, 5), (6, 2), (7, 2)])
+def test_what_version_9_implies():
+    found = of_version_9({})
+    assert found.pop("defaults")["preset:raft"] == {"respond_on_quorum": False}
+    assert found == {"topology": "aws-2025", "former_lengths": True, "workload": {"response_version": 1}}
+
+
+@pytest.mark.parametrize(("version", "off"), [(3, 10), (4, 6), (5, 6), (6, 3), (7, 3), (9, 1)])
 def test_each_version_lacks_the_later_options_of_etcd(version, off):
     assert list(implied_defaults(version)["raft-etcd"].values()).count(False) == off
 
@@ -115,7 +126,8 @@ def test_a_manifest_without_a_route_keeps_the_former_reading_of_its_trace(kind):
     given = {"preset": "a.csv"} if kind == "study" else {"name": "a.csv", "keys": "trace"}
     added = {scenarios.VERSION_KEY: 1, "preloaded": False} if kind == "study" else scenarios.FORMER_TIMELINE
     found = scenarios.recorded_scenario({"kind": kind, "scenario": {"workload": given}})
-    assert found == {**FORMER, "workload": {**given, **added}}
+    matrix = {"topology": "aws-2025"} if kind == "study" else {}
+    assert found == {**FORMER, **matrix, "workload": {**given, **added, "response_version": 1}}
 
 
 def test_an_early_manifest_gets_the_declarations_that_it_lacks():

@@ -5,6 +5,7 @@ from random import Random
 import numpy as np
 import pytest
 from checking_helpers import slow
+from fault_worlds import loaded
 from worlds import MS, geography, world
 
 from consensus_bench.simulation.network import NO_JITTER, Transmitter
@@ -43,6 +44,18 @@ def test_bytes_leave_after_the_write_that_they_wait_for(limit, transmit_ms, writ
     workload = Workload(clients=1, size=100_000, swaps=0, think_ms=50)
     found = mean_ms("raft", workload, options={"write_before_send": writes_first}, **limit)
     assert found == pytest.approx(fsyncs * FSYNC_MS + transmit_ms + 1, abs=1)
+
+
+@pytest.mark.parametrize(("after_sync", "expected_ms"), [(False, 2), (True, 1 + FSYNC_MS)])
+def test_an_etcd_follower_responds_after_its_fsync_in_progress(after_sync, expected_ms):
+    """Only that follower has a disk to wait for."""
+    run = loaded(
+        "raft-etcd", [f"slow-fsync:p1@0,factor=1,delay={FSYNC_MS} ms"], geography=geography(ZONES, (1,)),
+        workload=Workload(clients=1, think_ms=200), profile=Profile("test", "test"), jitter=NO_JITTER, duration_s=3.0,
+        options={"forward_after_sync": after_sync}, route="nearest",
+    )  # fmt: skip
+    run.run()
+    assert np.median(run.operations.column("answered_ns") - run.operations.column("due_ns")) == expected_ms * MS
 
 
 @pytest.mark.parametrize("seed", range(5))

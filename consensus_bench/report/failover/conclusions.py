@@ -6,6 +6,8 @@ import math
 from collections.abc import Collection
 from typing import Final
 
+import msgspec
+
 from consensus_bench.contract.options import option_value
 from consensus_bench.experiments.metrics.election_spread import election_spread_ms
 from consensus_bench.experiments.metrics.intervals import quantile
@@ -23,7 +25,7 @@ from consensus_bench.report.answers.downtime_causes import (
     timeout_waits,
 )
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
-from consensus_bench.report.answers.real_code import failover_caveats
+from consensus_bench.report.answers.real_code import failover_caveats, leader_disk_caveats
 from consensus_bench.report.common.blocks import Block
 from consensus_bench.report.common.brief import Brief
 from consensus_bench.report.common.caveats import with_local_reads
@@ -236,6 +238,7 @@ def fault_answer(run: FailoverResults, fault: str) -> Answer:
     decision = _decision(run, fault)
     is_crash = run.definition(fault).kind == "crash"  # real code was measured under no other fault
     caveats = failover_caveats(run.recorded, decision) if is_crash else ()
+    caveats += leader_disk_caveats(run.recorded, decision, [msgspec.to_builtins(run.definition(fault))])
     return Answer("failover", decision, text, {"fault": fault}, tuple(causes), caveats=caveats)
 
 

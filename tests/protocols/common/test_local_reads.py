@@ -101,11 +101,13 @@ def test_an_accepted_write_is_invisible_under_a_one_way_partition(protocol):
 
 
 @all_protocols
-def test_a_read_neither_waits_for_a_stalled_disk_nor_sees_what_does(protocol):
-    cluster = Cluster(protocol)
+@pytest.mark.parametrize(("on_quorum", "seen"), [(False, A), (True, B)])
+def test_a_read_neither_waits_for_a_stalled_disk_nor_sees_what_does(protocol, on_quorum, seen):
+    cluster = Cluster(protocol, respond_on_quorum=on_quorum)
     cluster.stalled_disks.add(2)
     cluster.write(B)
-    assert cluster.world.servers[2].waiting and cluster.read(2) == A.value
+    cluster.write(Command(7, 1, "put", "y", 1))  # carries the commit index
+    assert cluster.world.servers[2].waiting and cluster.read(2) == seen.value
     cluster.stalled_disks.clear()
     cluster.tick()
     assert cluster.read(2) == B.value
