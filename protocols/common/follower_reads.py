@@ -71,8 +71,8 @@ class FollowerReads(State):
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("one_batch", "retry_ns")
 
-    def __init__(self, one_batch: bool, retry_ns: int, batch_size: int = 1, batch_ns: int = 0) -> None:
-        self.batch = ReadBatch("index", batch_size, batch_ns)
+    def __init__(self, one_batch: bool, retry_ns: int) -> None:
+        self.batch = ReadBatch("index")
         self.one_batch = one_batch
         self.retry_ns = retry_ns
         self.process = 0
@@ -87,6 +87,10 @@ class FollowerReads(State):
         """Reads that wait for execution to reach their read index. They are served in order of arrival."""
         self.unconfirmed: dict[tuple[int, int, int], int] = {}
         """Leader: the earliest round that can confirm each request, by (sender, process, number), oldest first."""
+
+    def share_requests(self, batch_size: int, batch_ns: int) -> None:
+        """Let up to ``batch_size`` reads share a request. Call this before the first read."""
+        self.batch = ReadBatch("index", batch_size, batch_ns)
 
     def recover(self, ctx: Context) -> None:
         """Make the requests of this run differ from those before the restart."""

@@ -123,7 +123,8 @@ class ExtendedRaft(RaftCore):
 
         self.elections = self.elections_type()
         self.reads = self.reads_type(cluster.size, options, self._shortest_timeout_ns())
-        self.follower_reads = self.follower_reads_type(False, self.retry_ns, options.batch_size, self.batch_ns)
+        self.follower_reads = self.follower_reads_type(False, self.retry_ns)
+        self.follower_reads.share_requests(options.batch_size, self.batch_ns)
         self.transfer = self.transfer_type(cluster.size, quorum_timeout_ns, self.heartbeat_ns)
         self.membership = self.membership_type(cluster.size, options.first_members, mask_of(options.learners))
         self.snapshots = self.snapshots_type(options.snapshot_every)

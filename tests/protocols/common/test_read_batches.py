@@ -13,6 +13,7 @@ from paxos_network import Network, damage_disk, put, violated
 from consensus_bench.contract import OPERATOR, ChangeMembers, Command, PropertyViolated
 from consensus_bench.contract.context import SET_TIMER
 from consensus_bench.contract.steps import Request, step
+from consensus_bench.protocols.common.follower_reads import FollowerReads
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
@@ -230,3 +231,20 @@ def test_an_epaxos_reply_waits_for_the_disk_only_if_it_names_an_own_proposal(key
     network.submit(0, *gets(keys))
     network.flush(among=(0, 1))
     assert (gets(keys)[0] in network.values) == is_served
+
+
+@pytest.mark.parametrize("protocol", [Raft, MultiPaxos])
+def test_a_part_with_its_own_constructor_shares_requests_too(protocol: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    class OwnReads(FollowerReads):
+        __slots__ = ()
+
+        def __init__(self, one_batch: bool, retry_ns: int) -> None:
+            super().__init__(one_batch, 2 * retry_ns)
+
+    monkeypatch.setattr(protocol, "follower_reads_type", OwnReads)
+    network = Batched(protocol, AT_FOLLOWER)
+    reads = gets("xxx")
+    network.submit(0, *reads)
+    network.flush()
+    assert [network.values[read] for read in reads] == [A.value] * 3
+    assert network.replica(0).follower_reads.number == 1
