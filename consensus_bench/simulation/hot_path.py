@@ -644,7 +644,7 @@ class SimulatorContext(Context):
             self.send_queues.note_queued(to, link.foreground_ns, self._now)
         link.credit -= size
         if link.credit < 0:
-            leave = max(leave, sent_ns + self._window_wait_ns(to, self._nic_free, 0))
+            leave = max(leave, self._await_window(to, self._nic_free, sent_ns, size, False))
         link.synced.send(self._incarnation, leave, message, size, dependencies)
 
     def _occupy(self, link: Link, nic_free: int, sent_ns: int, size: int, catch_up: bool = False) -> int:
@@ -661,19 +661,23 @@ class SimulatorContext(Context):
             link.foreground_ns = max(link.foreground_ns, start) + duration
         return max(sent_ns, link.transmitter.transmit(self._env.now, sent_ns - nic_ns, duration))
 
-    def _window_wait_ns(self, to: int, sent_ns: int, catch_up_bytes: int) -> int:
-        """Return how long a message that leaves the NIC at ``sent_ns`` waits for the TCP window to replica ``to``."""
+    def _await_window(self, to: int, nic_free: int, sent_ns: int, size: int, catch_up: bool) -> int:
+        """Return when the TCP window to replica ``to`` has room for a message that leaves the NIC at ``sent_ns``.
+
+        It queues behind earlier messages from ``nic_free`` on, while it may still wait for the disk. Only its own round
+        trips come after that wait.
+        """
         link = self._links[to]
         if self._disk.keep:  # otherwise the run has no faults
             self.send_queues.note_sent(to, link.taken_bytes(), self._now)
         if not self._window_bytes:
             link.grant(UNACKNOWLEDGED_BYTES)
-            return 0
+            return sent_ns
         rtt_ns = self._transfers.round_trip_ns(self._me, to)
-        open_ns = link.await_window(sent_ns, self._window_bytes, rtt_ns, catch_up_bytes)
-        if link.foreground_drained_ns() > sent_ns:
+        open_ns = link.await_window(nic_free, self._window_bytes, rtt_ns, size if catch_up else 0)
+        if link.foreground_drained_ns() > nic_free:
             self.send_queues.note_queued(to, link.foreground_drained_ns(), self._now)
-        return open_ns - sent_ns
+        return max(open_ns, sent_ns + (size - 1) // self._window_bytes * rtt_ns)
 
     def broadcast(self, targets: Sequence[int], message: Any) -> None:
         self._transmit(targets, message, self._durable, True)
@@ -746,8 +750,7 @@ class SimulatorContext(Context):
                 self.send_queues.note_queued(to, link.foreground_ns, self._now)
             link.credit -= size
             if link.credit < 0:
-                catch_up_bytes = size if catch_up else 0
-                leave = max(leave, sent_ns + self._window_wait_ns(to, nic_free, catch_up_bytes))
+                leave = max(leave, self._await_window(to, nic_free, sent_ns, size, catch_up))
             lane = link.synced if synced else link.unsynced
             lane.send(incarnation, leave, message, size, dependencies)
 
