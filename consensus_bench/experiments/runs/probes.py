@@ -65,6 +65,11 @@ class Probe(msgspec.Struct, frozen=True):
         return self.busiest[0]
 
     @property
+    def fullest_link(self) -> float:
+        """The highest utilization among the links and TCP windows that clients wait for."""
+        return max(usage.limiting(name) for usage in self.numbers.usage for name in ("link", "tcp_window"))
+
+    @property
     def sheds_replicas(self) -> bool:
         """Whether a NIC is busiest, but a link to a replica that may lag fills before it, and so relieves it."""
         fullest_link = max(max(usage.link, usage.tcp_window) for usage in self.numbers.usage)
@@ -81,8 +86,7 @@ class Probe(msgspec.Struct, frozen=True):
     def may_drain_responses(self) -> bool:
         """Whether a link of the quorum is nearly full, and a replica outside it lags. The queue to that replica empties
         when it begins to lag, and the responses in it inflate the throughput of a short run."""
-        fullest_link = max(usage.limiting(name) for usage in self.numbers.usage for name in ("link", "tcp_window"))
-        return fullest_link > _CROWDED and any(lag.grows for lag in self.numbers.lags) and not self.strands_clients
+        return self.fullest_link > _CROWDED and any(lag.grows for lag in self.numbers.lags) and not self.strands_clients
 
     def speedup_if(self, message_factor: float = 1.0, dependency_factor: float = 1.0) -> float:
         """Return by what factor the capacity would change if messages, or only their dependencies, cost that many times

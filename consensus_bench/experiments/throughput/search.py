@@ -29,6 +29,8 @@ MAX_PROBES: Final = 16
 MIN_RATE: Final = 1.0
 BUSY: Final = 0.9
 """If the backlog grows while all utilizations are below this, the limit lies in the protocol (see causes.py)."""
+_TELLING: Final = 0.7
+"""From this utilization on, a probe has enough operations to predict the limit of a link."""
 WINDOW: Final = "window"
 UNEXPLAINED: Final = "unexplained"
 ONE_KEY: Final = "hot key"
@@ -71,6 +73,7 @@ def find_capacity(probe_at: ProbeAt, guess: float, ceiling: float, resolution: f
     above: Probe | None = None
     low = 0.0
     high = math.inf
+    link_limit_ops = math.inf
     misses = 0
     step = 1 + 0.95 * resolution  # just within the resolution, so that two probes a step apart end the search
     rate = min(guess / math.sqrt(step), ceiling)
@@ -87,6 +90,7 @@ def find_capacity(probe_at: ProbeAt, guess: float, ceiling: float, resolution: f
         else:
             low = rate
             below = probe
+            link_limit_ops = min(link_limit_ops, _link_limit_ops(probe))
         is_resolved = high <= max(low * (1 + resolution), MIN_RATE)
         if is_resolved or low >= ceiling:
             break
@@ -96,7 +100,15 @@ def find_capacity(probe_at: ProbeAt, guess: float, ceiling: float, resolution: f
             guess = predicted(above)
         rate = min(_next_rate(low, high, guess, step, misses), ceiling)
 
-    return _capacity_between(below, above)
+    found = _capacity_between(below, above)
+    if above is not None and above.strands_clients:  # near the limit, brief lags already relieve the link
+        return msgspec.structs.replace(found, ops=min(found.ops, link_limit_ops))
+    return found
+
+
+def _link_limit_ops(probe: Probe) -> float:
+    """Return the load that would fill a link, if ``probe`` comes near enough to tell."""
+    return probe.served_ops / probe.fullest_link if probe.fullest_link >= _TELLING else math.inf
 
 
 def _capacity_between(below: Probe | None, above: Probe | None) -> Capacity:
