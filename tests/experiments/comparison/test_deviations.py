@@ -64,6 +64,7 @@ KEPT = {
     "options": options(election_timeout_ms=[300, 600], heartbeat_ms=50, window=500, pre_vote=False),
     "workload.swaps": workload(swaps=0.1),
     "workload.checker_swaps": workload(checker_swaps=False),
+    "workload.preloaded": workload(preloaded=False),
     "workload.private_keys": workload(private_keys=9),
 }
 """Changes that every run keeps, unless it declares them as method."""
@@ -95,7 +96,6 @@ REPORTED = {
     "workload.hot_move_every": keys("keys", "hot_move_every", keys="hotspot", hot_move_every=5),
     "workload.zipf_constant": keys("keys", "zipf_constant", keys="zipf", zipf_constant=0.5),
     "workload.inserts": keys("inserts", inserts=True),
-    "workload.preloaded": keys("preloaded", preloaded=False),
     "workload.locality": keys("locality", locality=50),
 }
 """Each change, and by setting what is measured without it."""
