@@ -134,6 +134,7 @@ def _downtime_by_system(plan: Plan) -> Section:
         if (found := each.downtime) is not None
     ]
     caption = "After a leader crash, at the worst of the other replicas' sites, with each system's settings"
+    caption += f" on {find_profile(plan.profile).name}"
     table = Table(caption, ["system", "simulated as", "election timeout", "median", "p90"], rows, 2)
     return Section("systems", "Downtime by system", [], [table])
 
