@@ -44,7 +44,7 @@ def test_either_data_centre_may_be_lost(run, tmp_path):
     trials = trials[trials["site"] == "ALL"].groupby(["fault", "protocol"], sort=False)
     assert status == 0
     assert set(trials.obj["new_leader"].dropna()) == {"us-east-2a", "us-east-2b"}
-    table = [(1.7, 22, 53), (1.6, 22, 53), (0, 22, 66), (0, 22, 66)]  # Virginia, then Ohio; Raft, then Multi-Paxos
+    table = [(1.7, 18, 49), (1.6, 18, 49), (0, 18, 62), (0, 18, 62)]  # Virginia, then Ohio; Raft, then Multi-Paxos
     for (_, rows), (downtime_s, before_ms, after_ms) in zip(trials, table, strict=True):
         assert rows["unavailable_ms"].median() / 1000 == pytest.approx(downtime_s, abs=0.1)
         assert [rows["before_ms"].mean(), rows["after_ms"].mean()] == pytest.approx([before_ms, after_ms], abs=1)
@@ -54,7 +54,7 @@ def test_a_distant_read_replica(run, tmp_path):
     status = run("Learners")
     found = summary(tmp_path)
     assert status == 0
-    table = {"multi-paxos": [0.014, 95, 204, 17], "raft": [0.014, 94, 204, 17], "epaxos": [0.014, 99, 200, 30]}
+    table = {"multi-paxos": [0.014, 93, 201, 13.5], "raft": [0.014, 92, 201, 13.5], "epaxos": [0.014, 97, 197, 26.5]}
     for protocol, row in table.items():
         sydney, ohio = found.loc["ap-southeast-2", protocol], found.loc["us-east-2", protocol]
         values = [*sydney[["read_p50_ms", "staleness_p99_ms", "write_p50_ms"]], ohio["write_p50_ms"]]

@@ -103,11 +103,11 @@ def test_a_loaded_study_has_the_members_of_other_folders():
 @pytest.mark.parametrize("release", RELEASES[1:])
 def test_the_advice_for_a_killed_study_can_be_followed(release):
     folder, table = killed_study(release)
-    with pytest.raises(ConfigError, match=r"release 0\.[1-9]\.0") as refused:
+    with pytest.raises(ConfigError, match=r"release 0\.\d+\.0") as refused:
         invoke(*command(release, "study"), "--out", folder)
     for file in (folder / "runs").iterdir():
         file.unlink()
-    with pytest.raises(ConfigError, match=r"release 0\.[1-9]\.0") as unreadable:
+    with pytest.raises(ConfigError, match=r"release 0\.\d+\.0") as unreadable:
         invoke("report", folder)
     assert advised(refused.value) == advised(unreadable.value)
     assert invoke(*advised(refused.value), "--jobs", "1").exit_code == 0

@@ -15,6 +15,7 @@ from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import identity_of
 from consensus_bench.experiments.throughput.settings import Throughput
 from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
+from consensus_bench.reproduce.experiment import SHIPPED
 
 SITES = 'sites = ["London", "Paris", "Frankfurt"]'
 BY_VERSION = pytest.mark.parametrize(("version", "matrix"), [(2, "aws-2025"), (9, "aws-2025"), (10, "aws-2025-net")])
@@ -75,3 +76,9 @@ def test_a_study_records_its_matrix_unless_it_varies_or_needs_none(version, matr
 def test_a_manifest_without_a_matrix_had_the_former_one(kind, scenario, matrix):
     manifest = {"kind": kind, "scenario": scenario}
     assert recorded_scenario(manifest)["topology"] == Manifest.of(manifest).settings["topology"] == matrix
+
+
+@pytest.mark.parametrize("name", ["authors-code", "independent-failover"])
+def test_an_experiment_names_the_matrix_that_its_measurement_emulated(name):
+    experiment = tomllib.loads((SHIPPED / f"{name}.toml").read_text(encoding="utf-8"))
+    assert f"delays of {experiment['scenario']['topology']}," in experiment["description"]
