@@ -13,8 +13,9 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
 from consensus_bench.experiments.config.toml import load_toml
 
-VERSION: Final = 2
-"""Version 2 has ``evidence`` and ``network``, and its scenarios have the defaults of scenario format 4."""
+VERSION: Final = 3
+"""Version 2 has ``evidence`` and ``network``, and its scenarios have the defaults of scenario format 9. Those of
+version 3 have the defaults of format 10."""
 SHIPPED: Final = Path(__file__).parent / "published"
 
 Kind: TypeAlias = Literal["compare", "failover", "elections"]

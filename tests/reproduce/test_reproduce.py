@@ -42,7 +42,7 @@ def in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def write(*cases: dict[str, Any], path: str = "mine.toml", **keys: Any) -> list[str]:
     tables = [{"name": f"c{n}", "published": {"commit_p50_ms@CA": 80}, **case} for n, case in enumerate(cases)]
-    data = {"version": 2, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
+    data = {"version": 3, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
     Path(path).write_text(tomli_w.dumps(data), encoding="utf-8")
     return [path]
 
@@ -116,7 +116,7 @@ def test_tolerance_is_inclusive_and_relative(published: float, value: float | No
 @pytest.mark.parametrize(
     ("case", "keys", "cause"),
     [
-        ({}, {"version": 3}, "version"),
+        ({}, {"version": 4}, "version"),
         ({}, {"evidence": "hearsay"}, "evidence"),
         ({}, {"case": []}, "case"),
         ({}, {"tolerance": {"latency": 10}}, "tolerance.latency"),
@@ -233,6 +233,29 @@ def test_a_file_of_version_1_keeps_its_route_and_machines() -> None:
         setup: Any = prepare_case("", experiment.cases[0], experiment, Path(name)).settings
         found.append((setup.scenario.route, setup.profile.execute_us > 0))
     assert found == [("direct", False), ("nearest", True)]
+
+
+@pytest.mark.parametrize("kind", ["compare", "failover"])
+@pytest.mark.parametrize(
+    ("version", "expected"),
+    [(1, ("aws-2025", False, 0.5)), (2, ("aws-2025", False, 0.5)), (3, ("aws-2025-net", True, 0))],
+)
+def test_a_file_keeps_the_matrix_options_and_workload_of_its_version(version, expected, kind) -> None:
+    case = {"published": {"commit_p50_ms" if kind == "compare" else "downtime_ms": 80}}
+    (name,) = write(case, version=version, kind=kind, scenario={"protocols": ["raft"], "route": "nearest"})
+    experiment = read_experiment(Path(name))
+    setup: Any = prepare_case("", experiment.cases[0], experiment, Path(name)).settings
+    options = setup.entries[0].all_options(5)
+    assert (setup.topology.name, options.respond_on_quorum, setup.scenario.workload.swaps) == expected
+
+
+def test_an_election_case_keeps_the_matrix_of_its_version() -> None:
+    def mean_ms(version, **matrix):
+        scenario = {"sites": ["Frankfurt", "London", "Paris"], "trials": 2, **matrix}
+        files = write({"published": {"election_mean_ms": 1}}, version=version, kind="elections", scenario=scenario)
+        return Reproduction(reproduce(files, f"out-{version}-{len(matrix)}", 1).path).compared[0].simulated
+
+    assert mean_ms(2) == mean_ms(3, topology="aws-2025") != mean_ms(3)
 
 
 def test_without_arguments_the_experiments_are_listed() -> None:
