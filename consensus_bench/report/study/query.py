@@ -238,7 +238,7 @@ def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence
     frame = frame.fillna({"recovered_ms": math.inf, "recovered90_ms": math.inf})  # never recovered
     averaged = "site" in frame and not spec.site and split_kind(spec.y)[1] == AVERAGED
     by_own_shares = prefixed(split_kind(spec.y)[0], f"sites_{AVERAGED}")
-    if averaged and manifest.shares is None and by_own_shares in frame:
+    if averaged and manifest.shares is None and by_own_shares in frame and frame[by_own_shares].count():
         frame = frame.assign(**{spec.y: frame[by_own_shares]})
         averaged = False
     if "site" in frame:

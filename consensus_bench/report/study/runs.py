@@ -122,7 +122,8 @@ class StudyRuns(Folder):
             return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
         if measure.sites == "max":
             rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
-        groups = rows.groupby(by, sort=False)[column]
+        values = rows[column] if measure.column == "mean_ms" else rows[column].fillna(rows[measure.column])
+        groups = values.groupby([rows[key] for key in by], sort=False)  # a replayed trace has no weighted percentiles
         return groups.max() if measure.sites == "max" else groups.first()
 
     def weighted(self, column: str) -> str:

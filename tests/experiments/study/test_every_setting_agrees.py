@@ -66,7 +66,8 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "read_by": ("log", "local", READS), "election_timeout": ("1000,2000", "500,600"), "heartbeat": (100, 30),
     "background": ("none", "lossy-link:all,rate=0.05"), "at": (2, 3), "settle": (2, 1), "restart_after": (0.5, 4),
     "reroute": ("Virginia=Dublin", "Virginia=Tokyo"), "slo": ("p50_ms=400", "p50_ms=160"),
-    "failover:faults": ("crash-leader", "partition:leader"), "throughput:faults": ("none", "slow-cpu:leader@0"),
+    "failover:faults": ("crash-leader", "partition:leader"),
+    "throughput:faults": ("none", "slow-cpu:leader@0"),
     "failover:duration": (12, 20), "throughput:profile": None,  # a search at a real profile takes too long
     "workload.preset": ("conflict", "ycsb-a"), "workload.keys": ("conflict", "zipf"), "workload.reads": (0, 0.9),
     "workload.swaps": (0, 0.5), "workload.checker_swaps": (True, False), "workload.hot_keys": (1, 5, HOT),
@@ -202,12 +203,12 @@ def assert_same_scores(cell, command, seeds):
             assert ours.at[key] == pytest.approx(expected, rel=1e-4, abs=1e-5), key
 
 
-def assert_same_cells(row, command, kind):
-    """Beside a latency, a study has measures that only some comparisons print."""
+def assert_same_cells(row, command):
+    """In parentheses, a study also has measures that the command does not always print."""
     for column, name in enumerate(command.table.columns):
         if name in row:
-            printed = " ".join([*(each[column] for each in command.table.rows), command.winners[0]["text"]])
-            assert numbers(row[name].partition("(")[0] if kind == "compare" else row[name]) <= numbers(printed)
+            printed = " ".join(each[column] for each in command.table.rows)
+            assert numbers(row[name].partition("(")[0]) <= numbers(printed)
             at_fault_site = [each[column] for each in command.table.rows if "fault's site, median" in each[0]]
             if at_fault_site and "writes" not in command.table.columns[0]:
                 assert f"({at_fault_site[0]}" in row[name]
@@ -216,7 +217,7 @@ def assert_same_cells(row, command, kind):
 def assert_same_notes(study, number, command):
     [manifest] = command.manifests
     assert cluster_lines(study.manifests[number]) == cluster_lines(manifest)
-    waits = [cause for cause in command.winners[0]["causes"] if cause in command.notes and "timeout of" in cause]
+    waits = [cause for cause in command.winners[0]["causes"] if "Clients of the faulty replica" in cause]
     for note in (*notes_among(cluster_lines(manifest)), *general_warnings(manifest), *waits):
         assert any(each.endswith(note) for each in study.notes), note
 
@@ -258,5 +259,5 @@ def test_a_study_shows_what_its_command_shows(kind, name, entry):
         seeds = len(command.manifests[0].seeds)
         assert_same_scores(cells[number], command, seeds)
         if seeds == 1 or kind == "failover":
-            assert_same_cells(dict(zip(study.table.columns, study.table.rows[number], strict=True)), command, kind)
+            assert_same_cells(dict(zip(study.table.columns, study.table.rows[number], strict=True)), command)
             assert ours["values"] == {key: pytest.approx(each, rel=1e-3) for key, each in theirs["values"].items()}

@@ -656,3 +656,9 @@ def test_settings_that_change_together_give_one_curve_and_keep_their_columns(tmp
 )
 def test_a_listed_setting_is_an_axis_unless_the_others_determine_it(points, kept):
     assert independent_keys("xabc", [dict(zip("abc", point, strict=True)) for point in points]) == [*kept]
+
+
+def test_a_row_without_weighted_percentiles_keeps_its_own(tmp_path):
+    rows = [(x, "raft", 1, "ALL", "execute", 190.0, ms) for x, ms in (("trace", math.nan), ("zipf", 204.0))]
+    found = study(tmp_path, "study", "x protocol seed site metric p99_ms sites_p99_ms", rows)
+    assert found.scores["execute_p99_ms"].tolist() == [190, 204]
