@@ -32,6 +32,7 @@ from consensus_bench.live.etcd.gateway import Gateway
 from consensus_bench.live.etcd.timestamps import TimestampedSocket
 from consensus_bench.live.replicas import ReplicaCluster
 from consensus_bench.live.sandbox import Sandbox
+from consensus_bench.live.scenario import prepare_live
 from consensus_bench.live.timing import Clock, DelayLine, Delays, Tasks, until
 from consensus_bench.live.wire import COORDINATOR, LOOPBACK
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
@@ -275,3 +276,17 @@ def test_a_short_partition_needs_no_retry(cut):
     result, table = live_run("raft", faults=faults, duration=1.0, client_timeout_ms=10_000).measure()
     assert set(verdicts(result).values()) == {"holds"}
     assert set(column(table, "attempts")) == {1}
+
+
+@needs_etcd
+@pytest.mark.parametrize(
+    ("given", "expected"),
+    [
+        ({}, (False, 0.5)),
+        ({"keys": "conflict", "preloaded": True, "swaps": 0.0, "checker_swaps": True}, (False, 0.5)),  # as it is saved
+        ({"preset": "ycsb-b"}, (True, 0)),
+    ],
+)
+def test_the_simulation_of_etcd_has_its_responses(given, expected):
+    workload = prepare_live({"workload": given}, {"protocols": ["etcd"]}).simulated.workload
+    assert (workload.preloaded, workload.swaps) == expected

@@ -228,3 +228,20 @@ def test_scrambled_keys_follow_the_zipf_constant(constant, hottest):
     """The hottest item has the share 1 / zeta, over 10^10 items."""
     drawn = operations(Workload(keys="scrambled", records=1000, zipf_constant=constant), 1, 0)
     assert np.bincount([next(drawn)[1] for _ in range(4000)]).max() / 4000 == pytest.approx(hottest, abs=0.02)
+
+
+@pytest.mark.parametrize(
+    "workload",
+    [
+        Workload(),
+        Workload(conflict=0),
+        Workload(inserts=True, reads=0.5),
+        Workload(keys="uniform", records=50),
+        Workload(keys="latest", reads=0.5, records=50),
+        Workload(keys="latest"),
+    ],
+)
+def test_keys_are_shared_if_one_client_uses_what_another_writes(workload: Workload) -> None:
+    first, second = (islice(operations(workload, 1, client, 2), 500) for client in range(2))
+    written = {key for kind, key, _, _ in first if kind != "get"}
+    assert workload.shares_keys == any(key in written for _, key, _, _ in second)
