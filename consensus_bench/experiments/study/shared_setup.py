@@ -49,7 +49,7 @@ class SharedSetup:
         recorded = manifest_settings(setup)
         self._places |= recorded["topology"]["sites"]
         self._options |= {(label, name) for label, options in recorded["options"].items() for name in options}
-        kept = {key: recorded[key] for key in _KEPT if key in recorded}
+        kept: dict[str, Any] = {key: recorded[key] for key in _KEPT if key in recorded}
         kept["topology"] = {"name": setup.topology.name}
         leaders = _initial_leaders(setup)
         self._leader_sites.update(filter(None, leaders.values()))

@@ -71,7 +71,7 @@ def _best(study: StudyValues, answer: Answer) -> str:
 def winner_cell(answer: Answer) -> str:
     """Name the winners, or say in a word why there are none."""
     decision = answer.decision
-    words = "unclear" if decision.kind == "uncertain" else decision.kind
+    words: str = "unclear" if decision.kind == "uncertain" else decision.kind
     if decision.winners:
         words = names_of(decision.winners)
     elif decision.kind == "tie" and decision.left_out:
