@@ -124,10 +124,10 @@ def test_the_early_releases_are_told_apart(manifest, release):
 @pytest.mark.parametrize("kind", ["study", "compare"])
 def test_a_manifest_without_a_route_keeps_the_former_reading_of_its_trace(kind):
     given = {"preset": "a.csv"} if kind == "study" else {"name": "a.csv", "keys": "trace"}
-    added = {scenarios.VERSION_KEY: 1, "preloaded": False} if kind == "study" else scenarios.FORMER_TIMELINE
+    added = {scenarios.VERSION_KEY: 1, "response_version": 1} if kind == "study" else scenarios.FORMER_TIMELINE
     found = scenarios.recorded_scenario({"kind": kind, "scenario": {"workload": given}})
     matrix = {"topology": "aws-2025"} if kind == "study" else {}
-    assert found == {**FORMER, **matrix, "workload": {**given, **added, "response_version": 1}}
+    assert found == {**FORMER, **matrix, "workload": {**given, **added, "preloaded": False}}
 
 
 def test_an_early_manifest_gets_the_declarations_that_it_lacks():

@@ -58,6 +58,12 @@ def test_an_etcd_follower_responds_after_its_fsync_in_progress(after_sync, expec
     assert np.median(run.operations.column("answered_ns") - run.operations.column("due_ns")) == expected_ms * MS
 
 
+@pytest.mark.parametrize(("last_votes", "fsyncs"), [(True, 2), (False, 3)])
+def test_epaxos_waits_for_its_decision_unless_all_have_voted(last_votes, fsyncs):
+    found = mean_ms("epaxos", Workload(clients=1, think_ms=300), {"last_votes": last_votes})
+    assert found == pytest.approx(fsyncs * FSYNC_MS + 1)
+
+
 @pytest.mark.parametrize("seed", range(5))
 def test_a_message_takes_the_first_free_nanoseconds_after_it_is_ready(seed):
     random = Random(seed)
