@@ -139,9 +139,12 @@ def test_only_medians_that_differ_beyond_the_noise_are_ranked() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("client_timeout", "unranked"), [(4000, ["raft-etcd"]), (400, [])])
+@pytest.mark.parametrize(("client_timeout", "unranked"), [(4000, ["raft-etcd"]), (150, [])])
 def test_a_downtime_that_measures_the_client_timeout_is_not_ranked(tmp_path: Path, client_timeout, unranked) -> None:
-    """etcd drops the requests that it forwarded to the crashed leader, whereas Raft forwards them again."""
+    """etcd drops the requests that it forwarded to the crashed leader, whereas Raft forwards them again.
+
+    Its clients can lose two timeouts after the election, so even 400 ms would be a cause under some seeds.
+    """
     given = SMALL | {"protocols": ["raft", "raft-etcd"], "client_timeout": client_timeout}
     consensus_bench.failover(**given, out=tmp_path)
     run, rows = FailoverResults(tmp_path), pd.read_csv(tmp_path / "failover.csv")
