@@ -52,8 +52,8 @@ def fault_heading(name: str, manifest: Manifest, has_leader: bool) -> str:
     """Describe a fault with cities, and with a capital unless it begins with the name of a site."""
     named = Places(manifest).with_code
     text = describe_fault(name, manifest.sites, has_leader, named)
-    begins_with_site = describe_fault(name, has_leader=has_leader, named=lambda _: "?").startswith("?")
-    return text if begins_with_site else text[:1].upper() + text[1:]
+    masked = describe_fault(name, named=lambda word: "?" if sites_at(word, manifest.sites) else word)
+    return text if masked.startswith("?") else text[:1].upper() + text[1:]
 
 
 def describe_fault(name: str, sites: Sequence[str] = (), has_leader: bool = True, named: Named = str) -> str:

@@ -30,6 +30,8 @@ FAULT_SITE: Final = "the fault's site"
 COLUMNS: Final = ("site", "downtime s", "latency before ms", "latency after ms")
 NEAREST: Final = "nearest_replica"
 """The column that the trials of a link fault around one replica have."""
+LOST_CLIENTS: Final = "lost_clients"
+"""The column that the trials of a site crash have: whether the row's clients failed too."""
 _WORST_SITE: Final = "the worst-hit site"
 _P95: Final = "  p95"
 _WAIT: Final = "longest_wait_ms"
@@ -43,7 +45,9 @@ def impact_table(caption: str, trials: Frame, sites: Mapping[str, str]) -> Table
     measure, outage = outage_measure(trials)
     rows = []
     for site, name in sites.items():
-        at_site = trials[trials["site"] == site]
+        at_site = surviving_rows(trials, [site])
+        if not len(at_site):
+            continue
         rows.append([name, _downtime(at_site, measure), _mean(at_site["before_ms"]), after_fault(at_site, "after_ms")])
         rows[-1] += [
             f"{_mean(at_site[f'{kind}_before_ms'])} → {after_fault(at_site, f'{kind}_after_ms')}" for kind in kinds
@@ -103,8 +107,7 @@ def _downtime_rows(trials: Frame, sites: Sequence[str]) -> Iterator[_Row]:
     yield f"{key}_max_ms", "  worst trial", _quantiles(worst, measure, 1.0), outage_text
     for where, rows in others:
         medians = _quantiles(worst_per_trial(rows, measure), measure, 0.5)
-        has_no_clients = "after_ops" in rows and rows["after_ops"].eq(0).all() and not any(medians.values())
-        yield f"fault_site_{key}_p50_ms", "" if has_no_clients else f"  at {where}, median", medians, outage_text
+        yield f"fault_site_{key}_p50_ms", f"  at {where}, median", medians, outage_text
     for where, rows in beside_worst_site(trials, sites).items():
         medians = _quantiles(worst_per_trial(rows, measure), measure, 0.5)
         yield f"remaining_sites_{key}_p50_ms", f"  at {where}, median", medians, outage_text
@@ -131,14 +134,14 @@ def _delayed_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
 
 def _whose_latency(trials: Frame, sites: Sequence[str]) -> str:
     """Name ``sites``, whose clients survive. Some of them may have lost their replica."""
-    if {*trials["site"]} <= {*sites, "ALL"}:
+    if len(surviving_rows(trials, [*sites, "ALL"])) == len(trials):
         return "at all sites"
     return "of surviving clients" if FAULT_SITE in site_groups(trials, sites) else f"at {SURVIVING_SITES}"
 
 
 def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
-    by_protocol = split_by(_without_partial_recoveries(trials, [*shares]), "protocol")
     if shares:
+        by_protocol = split_by(_without_partial_recoveries(surviving_rows(trials, [*shares])), "protocol")
         whose = _whose_latency(trials, [*shares])
         for kind in mixed_kinds(trials) or ("",):
             name = f"Mean {kind} latency" if kind else "Mean latency"
@@ -156,26 +159,33 @@ def _other_rows(trials: Frame, shares: Mapping[str, float]) -> Iterator[_Row]:
             _quantiles(led, "last_leader_ms", 0.5),
             outage_text,
         )
-    yield "trials", "Trials", {name: rows["seed"].nunique() for name, rows in by_protocol.items()}, "{:,}".format
+    yield "trials", "Trials", trials.groupby("protocol")["seed"].nunique().to_dict(), "{:,}".format
 
 
-def _without_partial_recoveries(trials: Frame, sites: Sequence[str]) -> Frame:
-    """Blank the latencies after a trial that ended too soon for one of ``sites``.
+def _without_partial_recoveries(trials: Frame) -> Frame:
+    """Blank the latencies after a trial that ended too soon for one of its sites.
 
     If each trial's fault hits another site, the mean would otherwise cover only those that it spared.
     """
     if "after_ops" not in trials:
         return trials
-    is_missing = trials["after_ops"].isna() & trials["after_ms"].isna() & trials["site"].isin(sites)
+    is_missing = trials["after_ops"].isna() & trials["after_ms"].isna()
     is_partial = is_missing.groupby([trials["protocol"], trials["seed"]]).transform("any")
     return trials.assign(**{name: trials[name].mask(is_partial) for name in trials.filter(like="after_ms").columns})
 
 
 def mean_over_sites(trials: Frame, column: str, shares: Mapping[str, float]) -> float:
-    """Weight each site's mean over ``trials`` by its share. NaN if a site has no value in most trials."""
+    """Weight each site's mean over ``trials`` by its share and its rows. NaN if most of these have no value."""
     by_site = trials[trials["site"].isin(shares)].groupby("site")[column]
     means = by_site.mean().where(2 * by_site.count() >= by_site.size())
-    return float(sum(shares[str(site)] * ms for site, ms in means.items()) / sum(shares.values()))
+    weights = [shares[str(site)] * count for site, count in by_site.size().items()]
+    return fmean(means, weights) if weights else math.nan
+
+
+def surviving_rows(trials: Frame, sites: Sequence[str]) -> Frame:
+    """Return the rows of ``sites``, except where a trial's fault took their clients down."""
+    rows = trials[trials["site"].isin(sites)]
+    return rows[~rows[LOST_CLIENTS]] if LOST_CLIENTS in rows else rows
 
 
 def site_groups(trials: Frame, sites: Sequence[str]) -> dict[str, Frame]:
@@ -183,7 +193,7 @@ def site_groups(trials: Frame, sites: Sequence[str]) -> dict[str, Frame]:
 
     The column ``crashed``, if there is one, marks the sites whose nearest replica had the fault.
     """
-    rows = trials[trials["site"].isin(sites)]
+    rows = surviving_rows(trials, sites)
     groups = {_WORST_SITE: rows}
     if "crashed" in rows:
         groups = {SURVIVING_SITES: rows[~rows["crashed"]], FAULT_SITE: rows[rows["crashed"]]}

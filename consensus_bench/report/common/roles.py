@@ -11,7 +11,7 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import Places, display_name, joined
 from consensus_bench.report.common.groups import has_several_groups, tolerance_lines, with_several_groups
-from consensus_bench.report.common.impact import after_fault, mean_over_sites
+from consensus_bench.report.common.impact import LOST_CLIENTS, after_fault, mean_over_sites
 from consensus_bench.report.common.members import CHANGE_MEMBERS
 from consensus_bench.report.common.page import MISSING, Table
 from consensus_bench.report.common.site_names import named_choice
@@ -166,7 +166,8 @@ def _surviving_sites(trials: Frame) -> Frame:
     """Return the rows of the sites whose clients did not crash. There are none if a row's trial is unknown."""
     if not {"seed", "given_up"} <= set(trials.columns):
         return trials.assign(seed=0).iloc[:0]
-    return trials[(trials["site"] != ALL) & (trials["given_up"] == 0)]
+    has_crashed = trials[LOST_CLIENTS] if LOST_CLIENTS in trials else trials["given_up"] > 0
+    return trials[(trials["site"] != ALL) & ~has_crashed]
 
 
 def _latency_after(whole: Frame, by_site: Frame, shares: dict[str, float]) -> str:

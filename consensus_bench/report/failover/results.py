@@ -18,15 +18,23 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.impact import NEAREST, mixed_kinds, of_writes, with_downtime
+from consensus_bench.report.common.impact import (
+    LOST_CLIENTS,
+    NEAREST,
+    mixed_kinds,
+    of_writes,
+    surviving_rows,
+    with_downtime,
+)
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.load import csv_table, read_table
 from consensus_bench.simulation.faults.effects import NO_EFFECT
-from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault, LinkFault
+from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Crash, Fault, LinkFault
 from consensus_bench.simulation.faults.parsing import parse_fault, parse_faults
-from consensus_bench.simulation.faults.targets import parse_links, sites_at, size_of
+from consensus_bench.simulation.faults.targets import parse_links, size_of
 
 SITE_CRASH_PREFIX: Final = "crash-site:"
+"""Retired: use ``FailoverResults.surviving_sites``."""
 _ROW_KEYS: Final = ["protocol", "seed", "fault", "site"]
 
 
@@ -69,7 +77,7 @@ class FailoverResults:
         for fault in self.faults:
             trials = self.trials_of(fault)
             trials = trials[~trials["crashed"]] if "crashed" in trials else trials
-            kept.append(trials[trials["site"].isin(self.surviving_sites(fault))])
+            kept.append(surviving_rows(trials, self.sites))
         rows = pd.concat(kept)
 
         only_writes = mixed_kinds(rows) and with_local_reads(self.recorded, self.protocols)
@@ -161,12 +169,27 @@ class FailoverResults:
 
     def trials_of(self, fault: str) -> Frame:
         """Return the ``trials`` of ``fault``. If it targets replicas, ``crashed`` marks the sites nearest to them."""
-        trials = self.trials[self.trials["fault"] == fault]
+        trials = self._with_lost_clients(self.trials[self.trials["fault"] == fault], fault)
         if isinstance(self.definition(fault), LinkFault | AdminCommand) and not trials["lost_replica"].eq(1).any():
             return trials.assign(**{NEAREST: trials["site"].map(self._nearest)}) if self._singles_out(fault) else trials
         if trials["lost_replica"].count():
             return trials.assign(crashed=trials["lost_replica"].eq(1))
         return self._with_logged_crashes(trials, fault)
+
+    def _with_lost_clients(self, trials: Frame, fault: str) -> Frame:
+        """Add ``LOST_CLIENTS`` to the trials of a site crash. Only the log says which sites a role stood for."""
+        tested = self.definition(fault)
+        if not (isinstance(tested, Crash) and tested.clients):
+            return trials
+
+        log = self.injected[(self.injected["fault"] == fault) & (self.injected["kind"] == tested.kind)]
+        first = log.merge(self.fault_starts_ms(fault).reset_index())  # the others may be background faults
+        lost = []
+        for (protocol, seed), rows in split_by(first, ["protocol", "seed"]).items():
+            sites = crashed_sites({site: site for site in self.sites}, ",".join(rows["target"].dropna()))
+            if not (tested.duration and sites == self.sites):  # if all clients restart, no others can be measured
+                lost += [(protocol, seed, fault, site) for site in sites]
+        return trials.assign(**{LOST_CLIENTS: trials.set_index(_ROW_KEYS).index.isin(lost)})
 
     def _singles_out(self, fault: str) -> bool:
         """Whether ``fault`` impairs links that all end at one replica."""
@@ -203,7 +226,6 @@ class FailoverResults:
         return {a: min(replicas, key=lambda b: 0 if a == b else rtt(a, b) + rtt(b, a)) for a in self.sites}
 
     def surviving_sites(self, fault: str) -> list[str]:
-        """Return the sites whose clients survive ``fault``."""
-        named = fault.removeprefix(SITE_CRASH_PREFIX).split(",") if fault.startswith(SITE_CRASH_PREFIX) else []
-        failed = [site for name in named for site in sites_at(name, self.sites)]
-        return [site for site in self.sites if site not in failed]
+        """Return the sites whose clients survive ``fault`` in some trial."""
+        surviving = {*surviving_rows(self.trials_of(fault), self.sites)["site"]}
+        return [site for site in self.sites if site in surviving]

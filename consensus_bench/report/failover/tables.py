@@ -11,7 +11,14 @@ from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.caveats import TOO_SHORT
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.groups import with_several_groups
-from consensus_bench.report.common.impact import after_fault, downtime, impact_table, median_trial, mixed_kinds
+from consensus_bench.report.common.impact import (
+    after_fault,
+    downtime,
+    impact_table,
+    median_trial,
+    mixed_kinds,
+    surviving_rows,
+)
 from consensus_bench.report.common.noisy_tails import tail_mark
 from consensus_bench.report.common.page import MISSING, Table, number
 from consensus_bench.report.failover.conclusions import fault_title
@@ -81,8 +88,8 @@ def _phase_cell(
 
 def _worst_gaps_ms(run: FailoverResults, fault: str, protocol: str) -> list[float]:
     """Return the sorted gaps of the site with the longest median gap."""
-    trials = run.trials[(run.trials["fault"] == fault) & (run.trials["protocol"] == protocol)]
-    by_site = (_gaps_ms(trials[trials["site"] == site]) for site in run.surviving_sites(fault))
+    trials = run.trials_of(fault)
+    by_site = (_gaps_ms(surviving_rows(trials[trials["protocol"] == protocol], [site])) for site in run.sites)
     return max(filter(None, by_site), key=lambda gaps_ms: quantile(gaps_ms, 0.5), default=[])
 
 
@@ -107,7 +114,7 @@ def impact_tables(run: FailoverResults, fault: str) -> list[Table]:
     sites = {site: run.places.city(site) for site in run.surviving_sites(fault)}
     if not sites:
         return []
-    trials = split_by(run.trials[run.trials["fault"] == fault], "protocol")
+    trials = split_by(run.trials_of(fault), "protocol")
     affected = [name for name in run.protocols if name in trials]
     return [impact_table(f"{fault_title(run, fault, p)}: {display_name(p)}", trials[p], sites) for p in affected]
 

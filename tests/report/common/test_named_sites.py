@@ -17,6 +17,7 @@ PLACES = Places(MANIFEST)
     ("fault", "heading"),
     [
         ("crash:follower", "A follower crashes"),
+        ("crash-site:leader", "The leader crashes, with the clients at its site"),
         ("crash:a@3", "The replica in Vienna (a) crashes (at 3 s)"),
         ("partition:a>3", "Traffic is blocked from Vienna (a) to Paris (3)"),
         ("crash:office,clients=true", "office fails with its clients"),

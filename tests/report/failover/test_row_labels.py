@@ -6,9 +6,12 @@ import pandas as pd
 import pytest
 
 import consensus_bench
-from consensus_bench.report.common.impact import NEAREST, beside_worst_site, overview_rows
-from consensus_bench.report.failover.conclusions import compared_trials, fault_answer, fault_table
+from consensus_bench.report.common.impact import LOST_CLIENTS, NEAREST, beside_worst_site, overview_rows
+from consensus_bench.report.common.roles import new_leader_tables
+from consensus_bench.report.failover.charts import trial_groups
+from consensus_bench.report.failover.conclusions import block_of, compared_trials, fault_answer, fault_table
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.failover.tables import impact_tables
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 
@@ -115,8 +118,49 @@ def test_the_mean_afterwards_does_not_skip_the_site_that_each_trial_hits():
     assert scores["mean_before_ms"] == 1 and isnan(scores["mean_after_ms"])
 
 
-@pytest.mark.parametrize("after_ops", [0, 5])
-def test_a_site_whose_clients_failed_is_not_said_to_be_served(after_ops):
-    trials = three_sites(crashed=[True, False, False], downtime_ms=0, after_ops=[after_ops, 5, 5])
-    labels = {key: label for key, label, _, _ in overview_rows(trials, [*"abc"], None)}
-    assert bool(labels["fault_site_downtime_p50_ms"]) == bool(after_ops)
+def test_each_trial_counts_the_clients_that_survive_it():
+    first = three_sites(seed=1, crashed=[True, False, False], after_ms=[nan, 20, 30])
+    second = three_sites(seed=2, crashed=[False, True, False], after_ms=[10, nan, 50])
+    trials = pd.concat([first, second], ignore_index=True)
+    trials[LOST_CLIENTS] = trials["crashed"]
+    scores = {key: values["p"] for key, _, values, _ in overview_rows(trials, [*"abc"], {"c": 2})}
+    assert scores["mean_after_ms"] == pytest.approx((20 + 2 * 30 + 10 + 2 * 50) / 6)
+    assert "fault_site_downtime_p50_ms" not in scores
+
+
+def site_crashes(faults, folder, **settings):
+    settings |= {"sites": [*SHARES], "leader": VIRGINIA, "rate": 15, "runs": 1, "jobs": 1}
+    return consensus_bench.failover(protocols=["raft"], faults=faults, **settings, out=folder)
+
+
+@pytest.mark.slow
+def test_a_site_crash_has_one_answer_however_it_is_written(tmp_path):
+    faults = [f"crash-site:{VIRGINIA}", "crash-site:leader", f"crash-site:{VIRGINIA},connections=close"]
+    result = site_crashes(faults, tmp_path)
+    assert result.scores["fault_site_downtime_p50_ms"].isna().all()
+    assert result.scores["mean_before_ms"].nunique() == 1
+    assert result.scores["mean_after_ms"].notna().all()
+    assert result.downtimes()["fault_site_ms"].isna().all()
+
+    run = FailoverResults(result.folder)
+    assert len(block_of(run).table.rows) == len(faults)
+    for fault in run.faults:
+        assert len(trial_groups(run, fault)) == 1
+        assert [row[0] for row in impact_tables(run, fault)[0].rows] == ["Ohio", "Oregon"]
+        [leaders] = new_leader_tables(run.recorded, run.trials_of(fault))
+        assert not {"n/a", "no response"} & {*leaders.rows[0]}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "background", "surviving"),
+    [
+        ("crash-site:all", [], []),
+        ("crash-site:all@2+1", [], [*SHARES]),
+        ("crash-site:leader@2", [f"crash:{OREGON}@6+0.2"], [OHIO, OREGON]),
+    ],
+)
+def test_whose_clients_survive(fault, background, surviving, tmp_path):
+    run = FailoverResults(site_crashes([fault], tmp_path, background=background).folder)
+    assert run.surviving_sites(run.faults[0]) == surviving
+    assert ("No client survives" in block_of(run).verdicts[0]) == (not surviving)
