@@ -12,7 +12,14 @@ from consensus_bench.report.common.colours import Looks
 from consensus_bench.report.common.downtime_phases import BY_PHASE, downtime_by_phase
 from consensus_bench.report.common.faults import FAULT, lanes, with_cities
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.impact import median_trial, mixed_kinds, outage_measure, site_groups, worst_per_trial
+from consensus_bench.report.common.impact import (
+    beside_worst_site,
+    median_trial,
+    mixed_kinds,
+    outage_measure,
+    site_groups,
+    worst_per_trial,
+)
 from consensus_bench.report.common.released_terms import in_released_terms
 from consensus_bench.report.common.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
 from consensus_bench.report.common.scenario_rows import fault_text
@@ -35,7 +42,7 @@ def trial_groups(run: FailoverResults, fault: str) -> list[RowGroup]:
     measure, _ = outage_measure(trials)
     looks = Looks(run.protocols)
     groups = []
-    for where, at_sites in site_groups(trials, run.surviving_sites(fault)).items():
+    for where, at_sites in (site_groups(trials, run.sites) | beside_worst_site(trials, run.sites)).items():
         worst = worst_per_trial(at_sites, measure)
         rows = []
         for name in run.protocols:
@@ -72,7 +79,7 @@ def draw_outage(run: FailoverResults, fault: str) -> Figure:
 def downtimes(run: FailoverResults, fault: str) -> dict[str, Series]:
     trials = compared_trials(run, fault)
     measure, name = outage_measure(trials)
-    groups = site_groups(trials, run.surviving_sites(fault))
+    groups = site_groups(trials, run.sites)
     worst = {where: worst_per_trial(rows, measure).set_index("protocol")[measure] for where, rows in groups.items()}
     shown = {f"{name.lower()} at {where}": times.replace(math.inf, math.nan) for where, times in worst.items()}
     return shown or {name.lower(): trials[measure][:0]}

@@ -150,7 +150,7 @@ def fault_title(run: FailoverResults, fault: str, protocol: str = "") -> str:
 def compared_trials(run: FailoverResults, fault: str) -> Frame:
     """Return the trials of ``fault``. Local reads need no quorum, so with them only writes end an outage."""
     trials = of_writes(run.trials_of(fault)) if _has_local_reads(run) else run.trials_of(fault)
-    groups = site_groups(trials, run.surviving_sites(fault))
+    groups = site_groups(trials, run.sites)
     if run.recorded.scenario.route == "leader" or [*groups] == [FAULT_SITE]:
         trials = ready_when_elected(trials)
     return trials.assign(leader_changes=trials["leader_changes"].mask(trials["protocol"].isin(run.recorded.leaderless)))
@@ -193,8 +193,7 @@ def _table_of_faults(run: FailoverResults) -> Table:
     rows = []
     for fault in run.faults:
         compared = compared_trials(run, fault)
-        sites = run.surviving_sites(fault)
-        groups = [*site_groups(compared, sites).items(), *beside_worst_site(compared, sites).items()]
+        groups = [*site_groups(compared, run.sites).items(), *beside_worst_site(compared, run.sites).items()]
         for number, (where, trials) in enumerate(groups if 2 * len(run.faults) <= _MOST_ROWS else groups[:1]):
             cells = quantile_cells(worst_per_trial(trials, measure), measure, 0.5)
             label = f"  at {where}" if number else f"{fault}, at {where}"
@@ -207,7 +206,7 @@ def _table_of_faults(run: FailoverResults) -> Table:
 def headline_trials(run: FailoverResults, fault: str) -> Frame:
     """Return the row of each trial's worst site in the main group of sites."""
     trials = compared_trials(run, fault)
-    groups = [*site_groups(trials, run.surviving_sites(fault)).values()]
+    groups = [*site_groups(trials, run.sites).values()]
     return worst_per_trial(groups[0], outage_measure(trials)[0]).sort_index() if groups else trials[:0]
 
 
@@ -286,7 +285,7 @@ def fault_causes(run: FailoverResults, fault: str) -> list[str]:
     spread_ms = election_spread_ms(run.recorded.options.values())
     return [
         *lost_quorum,
-        *(_isolation(run, fault, unexplained) or _spared_sites(run, fault)),
+        *_isolation(run, fault, unexplained),
         *downtime_causes(without_cut_off(trials), spread_ms, event, _with_stalled_keys(run, fault)),
         *timeout_tails(trials, run.recorded.scenario.client_timeout_ms),
         *_setting_causes(run, fault),
@@ -341,25 +340,12 @@ def _isolation(run: FailoverResults, fault: str, left_out: list[str]) -> list[st
     return [f"{subject} {until}; at the surviving sites, the downtime is {under_each(times)}."]
 
 
-def _spared_sites(run: FailoverResults, fault: str) -> list[str]:
-    """Give the downtime away from the worst-hit site, if it is under half as long there for some protocol."""
-    worst_ms = _medians(run, fault)
-    for where, rows in beside_worst_site(compared_trials(run, fault), run.surviving_sites(fault)).items():
-        others = split_by(worst_per_trial(rows, "downtime_ms"), "protocol")
-        medians = {name: median_trial(others[name]["downtime_ms"]) for name in worst_ms if name in others}
-        if math.inf not in medians.values() and any(2 * ms < worst_ms[name] for name, ms in medians.items()):
-            times = under_each({name: outage_text(ms) for name, ms in medians.items()})
-            outcome = f"the downtime is {times}" if any(medians.values()) else "there is no downtime"
-            return [f"At {where}, {outcome}."]
-    return []
-
-
 def _order(run: FailoverResults, fault: str, opening: str) -> str:
     """Say in one sentence how long each protocol is down, the shortest first. Protocols that tie share a clause."""
     trials = compared_trials(run, fault)
     if not _medians(run, fault):
         return f"{opening}{'no' if opening else 'No'} client survives."
-    where, *others = site_groups(trials, run.surviving_sites(fault))
+    where, *others = site_groups(trials, run.sites)
     is_wait = outage_measure(trials)[0] != "downtime_ms"
     decision = _decision(run, fault)
     medians = decision.values["median"]
@@ -467,7 +453,7 @@ def client_timeout_cause(run: FailoverResults, fault: str) -> str:
     if isinstance(run.definition(fault), AdminCommand):
         return _lost_requests(_whole_trials(run, fault), timeout_ms)
 
-    groups = site_groups(compared_trials(run, fault), run.surviving_sites(fault))
+    groups = site_groups(compared_trials(run, fault), run.sites)
     retries_at_once = getattr(run.definition(fault), "connections", "") == "close"
     if FAULT_SITE not in groups or (retries_at_once and not has_measured_causes(run.trials)):
         return ""

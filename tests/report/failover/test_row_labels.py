@@ -84,7 +84,8 @@ def test_a_broken_link_gets_only_measured_causes(tmp_path):
     answer = fault_answer(run, run.faults[0])
     saved_ms = run.failover.set_index("site").loc[OREGON, "retry_wait_ms"]
     assert f"{saved_ms / 1000:.1f} s of it" in answer.text
-    assert answer.causes == ("At the other sites, there is no downtime.",)
+    assert answer.causes == ()
+    assert [group.heading for group in trial_groups(run, run.faults[0])][1:] == ["At the other sites"]
 
     [panel] = failover_scene(StoredTrials(run.folder, None), "raft", None).panels
     assert panel.summary.startswith("No response in Oregon") and ". " not in panel.summary
