@@ -79,7 +79,8 @@ def timeout_clauses(
     down = f"{with_verb(waiting, 'is', 'are')} down for {span_of([medians[name] for name in waiting])}"
     clause = f"{down}, {timeout_part([waits_ms[name] for name in waiting if name in waits_ms], timeout_ms)}"
 
-    elected = [name for name in waiting if elections_ms.get(name, math.inf) < medians[name]]
+    # An election is a contrast only if most of the wait comes after it.
+    elected = [name for name in waiting if elections_ms.get(name, math.inf) < medians[name] - waits_ms.get(name, 0) / 2]
     if not elected:
         return [clause]
     subject = with_verb(elected, "has", "have")

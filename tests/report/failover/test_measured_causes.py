@@ -56,6 +56,13 @@ def test_a_rival_that_is_ahead_only_through_the_client_timeout_gets_its_election
     assert re.findall(r"\d\.\d+", clause) == ["6.2", "1.6", *["2.8"] * is_later]
 
 
+@pytest.mark.parametrize(("elect_ms", "times"), [(1600, ["4.6", "3.1", "1.6"]), (4400, ["4.6", "3.1"])])
+def test_an_election_at_the_end_of_the_wait_is_no_contrast(elect_ms, times):
+    decision = decide_downtime({"a": [4600] * 9}, spread_ms=1000, left_out={"a": "client timeout"})
+    [clause] = timeout_clauses(decision, {"a": elect_ms}, {"a": 3100}, 3000)
+    assert re.findall(r"\d\.\d+", clause) == times
+
+
 def test_a_leader_without_requests_is_ready_when_it_is_elected():
     assert median_elections_ms(trials([5200], 3500, elect_ms=5100)) == {"raft": 1500}
     assert median_elections_ms(trials([5200], 0, elect_ms=5100)) == {"raft": 5100}
