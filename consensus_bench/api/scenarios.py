@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from os import PathLike
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple, TypeAlias, TypeVar
 
 from msgspec.structs import replace
 
@@ -13,7 +13,7 @@ from consensus_bench.api.keywords import plain, with_examples
 from consensus_bench.api.saved_comparisons import taken_by
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.comparison.run import as_data
-from consensus_bench.experiments.config.chosen import CHOSEN, chosen_values, without_chosen
+from consensus_bench.experiments.config.chosen import chosen_values, is_plan, resizes_plan, stated_values
 from consensus_bench.experiments.config.fields import Config, Flags
 from consensus_bench.experiments.config.flag_values import options_by_protocol
 from consensus_bench.experiments.config.groups import with_grouped_default
@@ -26,7 +26,6 @@ from consensus_bench.experiments.study.spec import is_study
 from consensus_bench.experiments.upgrades.scenarios import FORMER_LENGTHS, has_full_lengths, print_note
 
 _C = TypeVar("_C", bound=Config)
-_NEUTRAL_IN_PLAN: Final = ("name", "seeds", "seed", "precision", "protocols", "no_sweeps")
 
 
 class Source(NamedTuple):
@@ -49,15 +48,14 @@ class Source(NamedTuple):
         """Return the validated settings of type ``kind``: those of the scenario, with ``overrides`` applied."""
         if kind is Scenario and self.kind != Scenario.command:
             raise ConfigError(f"{self.where or 'scenario'}: is not a comparison; run it with {self.kind}()")
+        changes = Source({}).overridden(overrides, kind) if is_plan(self.data) else {}
         try:
-            stated = self.data if self._keeps_lengths(kind, overrides) else without_chosen(self.data)
+            stated = stated_values(self.data, changes, keeps_lengths=self._keeps_lengths(kind, overrides, changes))
             data = taken_by(kind, stated, overrides) if self.kind == Scenario.command else stated
             source = self._replace(data=dict(kind.from_file(data)))
         except ConfigError as error:
             raise ConfigError(f"{self.where}: {error}") from error
 
-        if self._is_plan and _replaces_rate(Source({}).overridden(overrides, kind)):
-            source = source._replace(data=merged(source.data, {"workload": {"rate": 0}}))
         given = source.overridden(overrides, kind)
         settings = kind.of(kind.with_implied(given), self.where)
         if not isinstance(settings, Scenario) or has_full_lengths(given):
@@ -69,16 +67,12 @@ class Source(NamedTuple):
             return sized
         return replace(sized, chosen=chosen_values(sized, given))
 
-    @property
-    def _is_plan(self) -> bool:
-        """Of the files that have chosen lengths, only those of ``plan`` name no sweeps."""
-        return CHOSEN in self.data and "load_rates" not in self.data
-
-    def _keeps_lengths(self, kind: type[Config], overrides: Mapping[str, Any]) -> bool:
+    def _keeps_lengths(self, kind: type[Config], overrides: Mapping[str, Any], changes: Mapping[str, Any]) -> bool:
         """Whether the chosen lengths still apply."""
-        neutral = _NEUTRAL_IN_PLAN if self._is_plan else ("name",)
+        if is_plan(self.data):
+            return kind in (Scenario, StudyOptions) and not resizes_plan(changes)
         given = (kind.setting(name) for name, value in overrides.items() if value is not None)
-        is_same = all(each and (each.key in neutral or not each.affects_results) for each in given)
+        is_same = all(each and (each.key == "name" or not each.affects_results) for each in given)
         return is_same and kind.command == self.kind
 
     def overridden(self, settings: Mapping[str, Any], kind: type[Config] = StudyOptions) -> dict[str, Any]:
@@ -101,13 +95,6 @@ class Source(NamedTuple):
         """
         for note in self.notes:
             print_note(note)
-
-
-def _replaces_rate(changes: Mapping[str, Any]) -> bool:
-    """Whether ``changes`` ask for a closed loop, or for a study of the maximum throughput."""
-    tables = (changes.get("workload"), changes.get("vary"))
-    has_clients = any(isinstance(table, Mapping) and "clients" in table for table in tables)
-    return has_clients or changes.get("kind") == "throughput"
 
 
 ScenarioLike: TypeAlias = Scenario | Source | Path | str | None

@@ -74,6 +74,7 @@ def command(
     if flag := given(ctx, set(_SIMULATION_ONLY) - {"no_sweeps"}):
         raise ConfigError(f"{flag}: is available only in simulation")
     from consensus_bench.api.scenarios import read_scenario
+    from consensus_bench.experiments.config.chosen import stated_values
     from consensus_bench.live.calibration import DEFAULTS
     from consensus_bench.live.scenario import prepare_live
 
@@ -85,7 +86,8 @@ def command(
     if calibrate is None:
         ctx.exit(_run(source, changes, etcd, as_json, quiet, no_report))
     inputs = [Path(each) for each in (scenario, flags.get("profile")) if each]
-    _calibrate(prepare_live(DEFAULTS | source.data, changes, source.where, etcd), calibrate, as_json, quiet, inputs)
+    stated = stated_values(source.data, changes, keeps_lengths=False)
+    _calibrate(prepare_live(DEFAULTS | stated, changes, source.where, etcd), calibrate, as_json, quiet, inputs)
 
 
 def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: bool, quiet: bool, no_report: bool) -> int:

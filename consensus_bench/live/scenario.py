@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench import IS_COMPILED
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, refuse_counting, refuse_hosted
+from consensus_bench.experiments.config.chosen import stated_values
 from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.resolve import Setup, prepare, split_entry
 from consensus_bench.experiments.config.scenario import make_scenario, merged
@@ -58,6 +59,7 @@ def prepare_live(
         raise ConfigError("live needs POSIX signals and process groups; on Windows, use WSL")
     if IS_COMPILED:  # the codec needs messages to be structs, and the replicas' processes must agree on their types
         raise ConfigError("live runs need uncompiled protocols; set CONSENSUS_BENCH_PURE=1 before Python starts")
+    file = stated_values(file, changes, keeps_lengths=False)
     if "load_rates" in file:  # a saved run, whose seeds suffice
         file = {key: value for key, value in file.items() if key != "precision"}
     data = merged(file, changes)

@@ -54,6 +54,14 @@ def test_elections_save_their_matrix_if_they_have_sites(version, matrix, tmp_pat
     assert "topology" not in saved()
 
 
+@pytest.mark.parametrize(("line", "matrix"), [("", None), (SITES, "aws-2025"), ('topology = "aws-2020"', "aws-2020")])
+def test_an_earlier_study_without_a_kind_can_run_elections(line, matrix, tmp_path):
+    file = tmp_path / "own.toml"
+    file.write_text(f"version = 9\nvary.heartbeat = [30, 50]\n{line}")
+    data = read_scenario(file).settings(StudyOptions, {"kind": "elections"}).data
+    assert (data.get("topology"), data.get("workload")) == (matrix, None)
+
+
 @BY_VERSION
 def test_a_study_records_its_matrix_unless_it_varies_or_needs_none(version, matrix, tmp_path):
     def recorded(*lines):

@@ -13,7 +13,7 @@ from msgspec import to_builtins
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.scenario import Scenario, merged
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.simulation.faults import Fault
 from consensus_bench.simulation.faults.parsing import parse_faults
@@ -24,6 +24,10 @@ _KEYS: Final = {
     "failover": ("duration", "warmup", "at", "settle", "client_sites"),
     "throughput": ("client_sites",),
 }
+_RESIZING_A_PLAN: Final = frozenset(
+    ("kind", "duration", "warmup", "rate", "clients", "preset", "fault", "faults", "nemesis", "processes")
+)
+"""A plan's lengths give its load enough samples. They hold under all other settings."""
 
 
 def chosen_values(scenario: Scenario, given: Mapping[str, Any]) -> dict[str, Any]:
@@ -43,18 +47,47 @@ def with_chosen(scenario: Scenario) -> dict[str, Any]:
     return {**data, CHOSEN: chosen}
 
 
-def without_chosen(data: Mapping[str, Any]) -> dict[str, Any]:
-    """Remove the chosen values from a scenario's ``data``, and the chosen start from its faults."""
+def stated_values(data: Mapping[str, Any], changes: Mapping[str, Any], *, keeps_lengths: bool) -> dict[str, Any]:
+    """Return a scenario's ``data`` without the values to choose again. ``changes`` are flags in their stored form."""
     kept = dict(data)
-    chosen = kept.pop(CHOSEN, {})
-    if not isinstance(chosen, Mapping):
-        raise ConfigError(f"{CHOSEN} = {chosen!r}: expected a table")
-
+    chosen = _checked(kept.pop(CHOSEN, {}))
     if "at" in chosen and "faults" in kept:
         faults = parse_faults(kept["faults"])
         untimed = [replace(fault, at="") if _starts_at(fault, chosen["at"]) else fault for fault in faults]
         kept["faults"] = to_builtins(untimed)
-    return {key: value for key, value in kept.items() if (key, value) not in chosen.items()}
+
+    for key, value in chosen.items():
+        if kept.get(key) == value and (key == "client_sites" or not keeps_lengths):
+            del kept[key]
+
+    if is_plan(data):
+        replaces_rate = "clients" in _names_in(changes) or changes.get("kind") == "throughput"
+        return merged(kept, {"workload": {"rate": 0}}) if replaces_rate else kept
+    return {**kept, CHOSEN: chosen} if keeps_lengths and chosen else kept
+
+
+def is_plan(data: Mapping[str, Any]) -> bool:
+    """Of the files that have chosen lengths, only those of ``plan`` name no sweeps."""
+    return CHOSEN in data and "load_rates" not in data
+
+
+def resizes_plan(changes: Mapping[str, Any]) -> bool:
+    """Whether ``changes`` set or vary the load, the faults or the lengths."""
+    return not _RESIZING_A_PLAN.isdisjoint(_names_in(changes))
+
+
+def _names_in(changes: Mapping[str, Any]) -> set[str]:
+    tables = (changes, changes.get("workload"), changes.get("vary"))
+    return {str(key).removeprefix("workload.") for table in tables if isinstance(table, Mapping) for key in table}
+
+
+def _checked(chosen: Any) -> Mapping[str, Any]:
+    if not isinstance(chosen, Mapping):
+        raise ConfigError(f"{CHOSEN} = {chosen!r}: expected a table")
+    known = {key for keys in _KEYS.values() for key in keys}
+    if unknown := sorted(chosen.keys() - known):
+        raise ConfigError(f"{CHOSEN}.{unknown[0]}: this table takes only {', '.join(sorted(known))}")
+    return chosen
 
 
 def _starts_at(fault: Fault, seconds: object) -> bool:

@@ -152,10 +152,10 @@ def _with_former_lengths(data: Mapping[str, Any]) -> dict[str, Any]:
 
 def for_elections(data: Mapping[str, Any]) -> dict[str, Any]:
     """Remove what the upgrade added to a file without a ``kind``, which it took for a comparison."""
-    if FORMER_LENGTHS not in data:
+    if data.get("workload") != with_former_responses({})["workload"]:
         return dict(data)
     added = {FORMER_LENGTHS, "workload"}
-    if not any("sites" in table for table in setting_tables(data)):
+    if data.get("topology") == _FORMER_TOPOLOGY and not any("sites" in table for table in setting_tables(data)):
         added.add("topology")
     return {key: value for key, value in data.items() if key not in added}
 

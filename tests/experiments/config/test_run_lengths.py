@@ -8,6 +8,7 @@ from pytest import approx
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.command_line import command_line
@@ -18,6 +19,7 @@ from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.live.scenario import prepare_live
 
 DISK = {"base": "zero", "fsync_ms": 1}
 ZONES = {"sites": ["Virginia:3"], "zone_rtt": 3, "profile": DISK}
@@ -199,12 +201,48 @@ def test_saved_clients_move_with_the_replicas_unless_they_were_placed(given, fir
     assert prepare(source.settings(Scenario, {"sites": ["Paris:3"]})).client_sites[0] == first
 
 
-def test_a_plans_lengths_hold_for_other_runs_but_not_for_a_fault(tmp_path):
+@pytest.mark.parametrize("flag", [{}, {"runs": 2}])
+def test_an_edit_has_one_meaning_with_and_without_a_flag(flag, tmp_path):
+    source = saved(prepare(settings()).scenario, tmp_path, sites=["Paris:3"])
+    assert prepare(source.settings(Scenario, flag)).client_sites[0] == "eu-west-3a"
+    source = saved(settings(Failover, faults=["crash:leader"]), tmp_path, at=4.0)
+    assert source.settings(Failover, flag).faults[0].time_ns("at") == 4e9
+
+
+@pytest.mark.parametrize("flag", [{}, {"runs": 2}])
+@pytest.mark.parametrize("chosen", [3, {"durration": 1}, {"zone_rtt_ms": 3}])
+def test_only_lengths_and_client_sites_can_be_chosen(chosen, flag, tmp_path):
+    with pytest.raises(ConfigError, match=": chosen"):
+        saved(settings(), tmp_path, chosen=chosen).settings(Scenario, flag)
+
+
+@pytest.fixture
+def planned(tmp_path):
     file = tmp_path / "plan.toml"
-    file.write_text("version = 10\nrate = 5\nduration = 600\nchosen.duration = 600")
-    assert read_scenario(file).settings(Scenario, {"runs": 1, "no_sweeps": True}).duration == 600
-    assert read_scenario(file).settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
-    assert read_scenario(file).settings(Failover, {}).duration == 20
+    file.write_text("version = 10\nworkload.rate = 5\nduration = 600\nchosen.duration = 600")
+    return read_scenario(file)
+
+
+def test_a_plans_lengths_hold_unless_the_load_or_the_faults_change(planned, tmp_path):
+    for flag in ({"runs": 1, "no_sweeps": True}, {"profile": DISK}, {"conflict": 10}):
+        assert planned.settings(Scenario, flag).duration == 600
+    assert planned.settings(StudyOptions, {"vary": {"size": [8, 16]}}).data["duration"] == 600
+    assert saved(planned.settings(Scenario, {}), tmp_path).settings(Scenario, {"runs": 1}).duration == 600
+
+    for flag in ({"rate": 5000}, {"clients": 10}, {"workload": "ycsb-a"}):
+        assert planned.settings(Scenario, flag).duration == 16
+    assert planned.settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
+    assert planned.settings(Failover, {}).duration == 20
+
+
+@pytest.mark.parametrize("name", ["clients", "workload.clients"])
+def test_varied_clients_replace_a_plans_rate(name, planned):
+    assert planned.settings(StudyOptions, {"vary": {name: [1, 2]}}).data["workload"]["rate"] == 0
+
+
+def test_a_live_run_of_a_plan_has_its_own_length_and_may_have_clients(planned):
+    scenario = prepare_live(planned.data, {"workload": {"clients": 2}}).simulated.scenario
+    assert (scenario.duration, scenario.workload.rate, scenario.workload.clients) == (16, 0, 2)
 
 
 def test_a_run_saves_which_lengths_it_chose(tmp_path):
