@@ -10,6 +10,8 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAIT
 from consensus_bench.experiments.failover.trial import standard_fault_name
 from consensus_bench.report.common.impact import outage_measure, site_groups, worst_per_trial
 from consensus_bench.report.frames import Frame
+from consensus_bench.simulation.faults.kinds import Crash
+from consensus_bench.simulation.faults.parsing import parse_fault
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -129,6 +131,23 @@ def with_milestones(times: Frame, trials: Frame, trial: list[str]) -> Frame:
         return times
     milestones = trials.reindex(columns=[*trial, *_MILESTONES]).drop_duplicates(trial)
     return times.astype({"seed": int}).merge(milestones.astype({"seed": int}), how="left", on=trial)
+
+
+def lost_clients(results: Frame, replicas: Sequence[str]) -> list[int]:
+    """Return the labels of the rows whose clients crashed with their site, in one combination of a failover study.
+
+    ``given_up`` misses those of an open loop that had no request in flight. If all clients crash, they still count.
+    """
+    if not replicas or "lost_replica" not in results:
+        return []
+    fault = parse_fault(results["fault"].iloc[0])
+    if not (isinstance(fault, Crash) and fault.clients):
+        return []
+
+    rows = results[results["site"] != "ALL"]
+    is_lost = rows["lost_replica"].eq(1) & rows["site"].isin(replicas)
+    are_all_lost = is_lost.groupby([rows["protocol"], rows["seed"]]).transform("all")
+    return [*rows.index[is_lost & ~are_all_lost]]
 
 
 def study_times(results: Frame, trial: list[str]) -> Frame:

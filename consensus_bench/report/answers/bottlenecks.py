@@ -45,10 +45,17 @@ def short_causes(maxima: _Maxima, operation: str = "operation", led: Collection[
     return [f"{clause}." for clause in cause_clauses(maxima, operation, led)]
 
 
-def short_limits(maxima: _Maxima) -> list[str]:
-    """Like ``short_causes``, without the costs, which differ at each combination of a study."""
-    unknown = {"bytes_per_op": None, "bottleneck_us_per_op": None}
-    return short_causes({name: replace(each, cost=replace(each.cost, **unknown)) for name, each in maxima.items()})
+def short_limits(maxima: _Maxima, varied: Collection[str] = ()) -> list[str]:
+    """Like ``short_causes``, without what differs at each combination of a study: costs and ``varied`` bandwidths."""
+    general = {}
+    for name, each in maxima.items():
+        cost = replace(each.cost, bytes_per_op=None, bottleneck_us_per_op=None)
+        if ("profile.bandwidth_mbps" if each.resource == "network" else "profile.disk_mbps") in varied:
+            cost = replace(cost, bottleneck_mbps=None)
+        if "profile.link_mbps" in varied:
+            cost = replace(cost, bottleneck_link_mbps=None)
+        general[name] = replace(each, cost=cost)
+    return short_causes(general)
 
 
 def cause_clauses(maxima: _Maxima, operation: str = "operation", led: Collection[str] = ()) -> Iterator[str]:

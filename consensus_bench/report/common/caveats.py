@@ -6,11 +6,13 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.simulation.faults.parsing import parse_faults
 
 FULL_UTILISATION: Final = 0.985
 """The utilisation at which a resource is saturated."""
@@ -124,6 +126,20 @@ def coordinated_omission(scenario: Mapping[str, Any], *, injected: bool = False)
         return []  # trace replay is open-loop; in a study, a trace is recognized by its file extension
     rates = vary.get("rate", vary.get("workload.rate", [point.get("rate", rate) for point in points]))
     return [COORDINATED_OMISSION] if (faults or injected) and not all(rates) else []
+
+
+def omission_in(manifest: Manifest, rows: Frame) -> list[str]:
+    """Like ``coordinated_omission``, for runs without a fault log. A steady fault matters only in an outage."""
+    end_ns = manifest.scenario.duration * NS_PER_S
+    is_steady = all(
+        not (fault.time_ns("at") or fault.when) and not 0 < fault.time_ns("duration") < end_ns
+        for fault in parse_faults(manifest.scenario.faults)
+    )
+    has_unlisted = manifest.settings.get("nemesis") or manifest.scenario.processes
+    if is_steady and not has_unlisted and not has_outage(rows):
+        return []
+    injected = "injected_faults" in rows and rows["injected_faults"].count() > 0
+    return coordinated_omission(manifest.settings, injected=injected)
 
 
 def with_local_reads(manifest: AnyManifest, protocols: Sequence[str]) -> list[str]:

@@ -46,7 +46,7 @@ def configuration(manifest: AnyManifest, results: Frame) -> Table:
     fixed = {key: value for key, value in _fixed(manifest, keys).items() if key not in ("vary", "points")}
     if "defaults" in fixed:  # a saved scenario lists every option of every protocol
         fixed["defaults"] = "as recorded in scenario.toml"
-    sites = [] if scenario.kind == "elections" else _sites(manifest, varied, results)
+    sites = {} if scenario.kind == "elections" else _site_names(manifest, varied, results, Topology.label)
     if scenario.kind in (None, "study"):
         fixed |= {key: getattr(Scenario(), key) for key in _DEFAULTS if key not in (*manifest.settings, *keys)}
     if {*results["protocol"]} <= {*manifest.leaderless} and "leader" not in manifest.settings:
@@ -54,7 +54,7 @@ def configuration(manifest: AnyManifest, results: Frame) -> Table:
     rows = [
         ["command", manifest.command],
         *([f"{key} (varied)", _abridged(key, values)] for key, values in varied.items()),
-        *sites,
+        *([heading, ", ".join(names)] for heading, names in sites.items()),
         *scenario_rows(fixed),
         ["version", manifest.code.version],
     ]
@@ -125,10 +125,6 @@ def _abridged(key: str, values: list[Any]) -> str:
     if len(values) <= _MAX_VALUES:
         return setting_text(values)
     return f"{setting_text([*values[:3], '…', values[-1]])} ({len(values):,} values)"
-
-
-def _sites(manifest: Manifest, varied: Mapping[str, list[Any]], results: Frame) -> list[list[str]]:
-    return [[name, ", ".join(sites)] for name, sites in _site_names(manifest, varied, results, Topology.label).items()]
 
 
 def fixed_conditions(manifest: Manifest, results: Frame) -> str:

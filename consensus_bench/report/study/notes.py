@@ -10,11 +10,14 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import names_of, one_seed_note
 from consensus_bench.report.answers.endings import ending_sentences, stall_sentences
+from consensus_bench.report.common.caveats import coordinated_omission, omission_in
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.report.common.presets import saturated_without, searched_with
 from consensus_bench.report.common.trials import SATURATES
 from consensus_bench.report.common.verdicts import MISSED, not_ranked, responds_early
+from consensus_bench.report.frames import Frame, split_by
+from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.ranking import Combination, conditions
 from consensus_bench.report.study.runs import StudyRuns
 from consensus_bench.report.study.values import StudyValues
@@ -75,6 +78,16 @@ def moving_clients(study: StudyRuns) -> Iterator[Note]:
         )
 
 
+def omissions(study: StudyRuns, rows: Frame) -> list[str]:
+    """Warn of coordinated omission at those combinations among the ``rows`` at which ``compare`` does."""
+    if study.kind != "study":
+        return []
+    if len(study.manifests) < len(study.points):
+        return coordinated_omission(study.recorded.settings)
+    notes = {point: omission_in(study.manifests[point], own) for point, own in split_by(rows, study.keys).items()}
+    return Grid(study.keys, 0, study.points).stated(notes)
+
+
 def changed_leaders(study: StudyValues) -> Iterator[Note]:
     """Say where a latency is not that of the first leader alone. A slow leader hands over without an outage."""
     by_points: dict[tuple[Combination, ...], list[str]] = {}
@@ -108,7 +121,7 @@ def tail_notes(study: StudyValues) -> Iterator[str]:
 
 
 def evidence_notes(study: StudyValues) -> Iterator[str]:
-    """Warn of a single seed, of lagging replicas, and of what an earlier release did not store."""
+    """Warn of a single seed, lagging replicas, coordinated omission, and what an earlier release did not store."""
     rows = study.results
     is_ranked = any(found.at for found in study.rankings.values())
     if study.kind == "study" and is_ranked and rows["seed"].nunique() == 1:
@@ -128,3 +141,4 @@ def evidence_notes(study: StudyValues) -> Iterator[str]:
         points = [*lagging[study.keys].drop_duplicates().itertuples(index=False, name=None)]
         names = names_of(lagging["protocol"].unique())
         yield f"At the maximum throughput, replicas fall behind under {names}{study.grid.where(points)}."
+    yield from omissions(study, rows)

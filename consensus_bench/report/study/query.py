@@ -26,7 +26,7 @@ from consensus_bench.experiments.study.grid import follows
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.upgrades.folders import this_release
-from consensus_bench.report.common.caveats import FULL_AVAILABILITY, TOO_SHORT, coordinated_omission, has_outage
+from consensus_bench.report.common.caveats import FULL_AVAILABILITY, TOO_SHORT, has_outage
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, joined, percent, under_each
 from consensus_bench.report.common.notes import Note
@@ -35,7 +35,7 @@ from consensus_bench.report.frames import Frame, Series, records
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
 from consensus_bench.report.study.extents import is_number
 from consensus_bench.report.study.measures import Measure
-from consensus_bench.report.study.notes import moving_clients
+from consensus_bench.report.study.notes import moving_clients, omissions
 from consensus_bench.report.study.results_table import TOO_FAST_SHARE as TOO_FAST_SHARE
 from consensus_bench.report.study.results_table import axes_among as axes_among
 from consensus_bench.report.study.results_table import short_runs as short_runs
@@ -76,7 +76,7 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     study = StudyRuns(path)
     frame = study.results
     keys = [*study.varied]
-    if "fault" in frame and {"fault", "faults"}.isdisjoint(keys) and not fault_keys(keys):
+    if "fault" in frame and "fault" not in keys and not fault_keys(keys):
         keys.append("fault")
     if not spec.y:
         measured = (name for name in _MAIN_METRICS if name in frame and frame[name].count())
@@ -106,16 +106,16 @@ def curves(folder: str | Path, spec: PlotSpec) -> Curves:
     departures = {column: each for column in columns if (each := _departure(column, frame))}
     spec = replace(spec, qualifiers={column: each.qualifier for column, each in departures.items()})
     if spec.x in keys:
-        found = _curves(folder, manifest, frame, keys, spec)
+        found = _curves(study, frame, spec)
     else:
-        found = _against_metric(folder, manifest, frame, keys, spec)
+        found = _against_metric(study, frame, keys, spec)
 
     notes = [*found.notes, *(each.note for each in departures.values()), *(() if spec.site else moving_clients(study))]
     renamed = [name for name in columns if name in study.scored and f"site_{name}" in scores]
     notes += [f"the column {name} of scores is site_{name} here" for name in renamed]
-    if saturated := _saturated_places(found):
+    if saturated := _unbounded_places(found, at_top=True):
         notes.append(f"{found.spec.top_label}, and drawn at the top: {'; '.join(saturated)}")
-    if omitted := _omitted(found, found.across or found):
+    if omitted := _unbounded_places(found, at_top=False):
         notes.append(f"not drawn, because a value is unbounded or missing: {'; '.join(omitted)}")
     return found._replace(notes=tuple(dict.fromkeys(notes)))
 
@@ -149,15 +149,13 @@ def _score(study: StudyRuns, frame: Frame, measure: Measure, site: str) -> Serie
     return frame[run].join(values.rename("score"), on=run)["score"]
 
 
-def _against_metric(
-    folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence[str], spec: PlotSpec
-) -> Curves:
+def _against_metric(study: StudyRuns, frame: Frame, keys: Sequence[str], spec: PlotSpec) -> Curves:
     """Aggregate the metrics ``spec.y`` and ``spec.x`` along the setting that varies, preferably the load."""
     free = [key for key in keys if key != spec.by]
     if not free:
         raise ConfigError(f"--by {spec.by}: with --x {spec.x}, the points of a line are the values of {spec.by}")
     along = max(free, key=lambda key: (frame[key].nunique() > 1, key in LOAD_SETTINGS, frame[key].nunique()))
-    found, across = (_curves(folder, manifest, frame, keys, replace(spec, x=along, y=y)) for y in (spec.y, spec.x))
+    found, across = (_curves(study, frame, replace(spec, x=along, y=y)) for y in (spec.y, spec.x))
     notes = (f"the points of a line are the values of {along}", *found.notes, *across.notes)
     return found._replace(across=across, notes=notes)
 
@@ -198,24 +196,17 @@ def cluster_of(manifest: Manifest) -> Scenario:
     return Scenario.of(data)
 
 
-def _omitted(found: Curves, across: Curves) -> list[str]:
-    """Describe the points that lack a finite coordinate, by line."""
-    places = across.intervals()
-    omitted = []
+def _unbounded_places(found: Curves, *, at_top: bool) -> list[str]:
+    """Describe the points that lack a finite coordinate, by line: those that are drawn ``at_top``, or the others."""
+    places = (found.across or found).intervals()
+    described = []
     for name, points in found.intervals().items():
         placed = {x for x, at in places.get(name, {}).items() if math.isfinite(at.mean)}
+        saturated = [x for x in points if (found.line(name), x) in found.spec.saturated]
         lacking = [x for x, y in points.items() if x not in placed or math.isinf(y.mean)]
-        if values := [value_text(x) for x in lacking if (found.line(name), x) not in found.spec.saturated]:
-            omitted.append(f"{found.line(name).shown} at {found.spec.x} = {joined(values)}")
-    return omitted
-
-
-def _saturated_places(found: Curves) -> list[str]:
-    places = []
-    for name, points in found.values.items():
-        if loads := [value_text(x) for x in points if (found.line(name), x) in found.spec.saturated]:
-            places.append(f"{found.line(name).shown} at {found.spec.x} = {joined(loads)}")
-    return places
+        if values := saturated if at_top else [x for x in lacking if x not in saturated]:
+            described.append(f"{found.line(name).shown} at {found.spec.x} = {joined(map(value_text, values))}")
+    return described
 
 
 def _site(name: str, frame: Frame, manifest: Manifest) -> str:
@@ -232,30 +223,32 @@ def _site(name: str, frame: Frame, manifest: Manifest) -> str:
     raise ConfigError(f"--site {name}: no run has clients there; choose from {choices}")
 
 
-def _curves(folder: str | Path, manifest: Manifest, frame: Frame, keys: Sequence[str], spec: PlotSpec) -> Curves:
+def _curves(study: StudyRuns, frame: Frame, spec: PlotSpec) -> Curves:
     """Aggregate ``frame``, which holds the selected runs, along the varied setting ``spec.x``."""
+    shares = study.recorded.shares
+    notes = omissions(study, frame)
     outages = has_outage(frame)
     frame = frame.fillna({"recovered_ms": math.inf, "recovered90_ms": math.inf})  # never recovered
     averaged = "site" in frame and not spec.site and split_kind(spec.y)[1] == AVERAGED
     by_own_shares = prefixed(split_kind(spec.y)[0], f"sites_{AVERAGED}")
-    if averaged and manifest.shares is None and by_own_shares in frame and frame[by_own_shares].count():
+    if averaged and shares is None:
+        if by_own_shares not in frame or not frame[by_own_shares].count():
+            raise ConfigError(f"--y {AVERAGED}: this study varies the client sites' weights; select a site with --site")
         frame = frame.assign(**{spec.y: frame[by_own_shares]})
         averaged = False
     if "site" in frame:
         frame = frame if averaged else frame[frame["site"] == (spec.site or "ALL")]
     if not len(frame):
-        raise ConfigError(f"{folder}: no run matches site '{spec.site or 'ALL'}' and {dict(spec.where)}")
-    unfixed = [key for key in axes_among(frame, keys) if key not in (spec.x, spec.by) and frame[key].nunique() > 1]
-    listed = manifest.settings.get("points", ())
-    unfixed = [key for key in unfixed if not follows(listed, key, [spec.x, spec.by, *spec.where])]
+        raise ConfigError(f"{study.folder}: no run matches site '{spec.site or 'ALL'}' and {dict(spec.where)}")
+    unfixed = [key for key in study.shown if key not in (spec.x, spec.by) and frame[key].nunique() > 1]
+    unfixed = [key for key in unfixed if not follows(study.listed, key, [spec.x, spec.by, *spec.where])]
     if unfixed:
         example = f"--where {unfixed[0]}={value_text(frame[unfixed[0]].iloc[0])}"
         raise ConfigError(f"{unfixed[0]} varies too: select a value, as in {example}, or use --by {unfixed[0]}")
-    share = frame["site"].map(_shares(manifest)).fillna(1.0) if averaged else 1.0
+    share = frame["site"].map(shares or {}).fillna(1.0) if averaged else 1.0
     lines = _lines(frame, share, spec)
     values, base = _paired(lines, spec.ratio_to) if spec.ratio_to else (lines, {})
-    notes = coordinated_omission(manifest.settings) if "metric" in frame else []
-    short = frame.loc[frame[spec.y].eq(math.inf) & short_runs(frame, manifest), spec.x].unique()
+    short = study.unbounded(frame, spec.y).query("short")[spec.x].unique()
     if len(short):
         notes.append(Note(f"{TOO_SHORT} at {spec.x} = {joined(map(value_text, short))}", "increase the duration"))
     if "metric" in frame and "injected_faults" not in frame:
@@ -307,7 +300,7 @@ def _lines(frame: Frame, share: Series | float, spec: PlotSpec) -> dict[Line, Po
     """Collect the values of each line, in the order of the protocols. ``share`` is the weight of each row."""
     by = [spec.by] if spec.by else []
     means = mean_by_share(frame, spec.y, share, ["protocol", *by, spec.x, "seed"])
-    xs = sorted(frame[spec.x].unique()) if _is_number(frame[spec.x]) else frame[spec.x].unique()
+    xs = frame[spec.x].unique() if isinstance(frame[spec.x].iloc[0], str) else sorted(frame[spec.x].unique())
     positions = means.index.get_level_values(spec.x).map({x: position for position, x in enumerate(xs)})
     means = means.iloc[positions.argsort(kind="stable")].dropna()
     lines: dict[Line, Points] = {}
@@ -350,13 +343,6 @@ def mean_latencies(folder: Path, kind: str = "") -> Frame | None:
     return cells.unstack(sort=False).reset_index()
 
 
-def _shares(manifest: Manifest) -> dict[str, float]:
-    """Return the weight of each client site."""
-    if manifest.shares is None:
-        raise ConfigError(f"--y {AVERAGED}: this study varies the client sites' weights; select a site with --site")
-    return manifest.shares
-
-
 def _paired(lines: dict[Line, Points], to: str) -> tuple[dict[Line, Points], dict[Line, Points]]:
     """Pair each curve with the curve of the baseline protocol ``to`` that has the same settings.
 
@@ -379,7 +365,7 @@ def _paired(lines: dict[Line, Points], to: str) -> tuple[dict[Line, Points], dic
 
 
 def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec, scores: Sequence[str]) -> None:
-    measures = [name for name in frame.columns if name not in keys and _is_number(frame[name]) and name != "seed"]
+    measures = [name for name in frame.select_dtypes(["number", "bool"]) if name not in (*keys, "seed")]
     if spec.x not in (*keys, *measures):
         hint = did_you_mean(
             spec.x, keys, _hint(spec.x, scores, measures) or f": choose from {', '.join(keys)}, or a metric"
@@ -419,9 +405,3 @@ def _hint(name: str, scores: Sequence[str], stored: Sequence[str]) -> str:
         if words and (found := [each for each in dict.fromkeys(metrics) if all(has(each, word) for word in words)]):
             return f"; did you mean {' or '.join(map(repr, found[:_MAX_CHOICES]))}?"
     return ""
-
-
-def _is_number(column: Series) -> bool:
-    from pandas.api.types import is_numeric_dtype
-
-    return bool(is_numeric_dtype(column))

@@ -23,8 +23,9 @@ from consensus_bench.report.common.caveats import NOT_SATURATED, has_outage
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.folder import Folder
 from consensus_bench.report.common.released_terms import in_released_terms
-from consensus_bench.report.common.verdicts import weaker
-from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.common.verdicts import notable_tolerance, weaker
+from consensus_bench.report.frames import Frame, Series, split_by
+from consensus_bench.report.samples import lost_clients
 from consensus_bench.report.study.former_trials import study_results
 from consensus_bench.report.study.measures import AVAILABILITY, LEADER_CHANGES, Measure, measures_of
 from consensus_bench.report.study.metrics import is_trial_time, uses_medians
@@ -47,10 +48,10 @@ class StudyRuns(Folder):
         rows = self.results
         self.kind = self.recorded.scenario.kind or "study"
         self.varied = varied_columns(rows)
-        if "fault" in rows and {"fault", "faults"}.isdisjoint(self.varied) and _has_several_faults(rows, self.varied):
+        if "fault" in rows and "fault" not in self.varied and _has_several_faults(rows, self.varied):
             self.varied.append("fault")
         self.listed: list[Point] = self.recorded.settings.get("points", [])
-        self.shown = axes_among(rows, self.varied)
+        self.shown = [key for key in axes_among(rows, self.varied) if key != "fault" or "faults" not in self.varied]
         self.keys = independent_keys(self.shown, self.listed)
         self.points: list[Combination] = [*rows[self.keys].drop_duplicates().itertuples(index=False, name=None)]
         self.has_target = bool(self.recorded.settings.get("slo")) or any(key.startswith("slo") for key in self.varied)
@@ -121,7 +122,7 @@ class StudyRuns(Folder):
             rows = self.results[self.results["metric"] == measure.metric]
             return mean_by_share(rows, measure.column, rows["site"].map(self.recorded.shares or {}).fillna(1), by)
         if measure.sites == "max":
-            rows = rows[rows["given_up"] == 0]  # clients that crashed with their site have no downtime
+            rows = rows.loc[self.has_clients]
         values = rows[column] if measure.column == "mean_ms" else rows[column].fillna(rows[measure.column])
         groups = values.groupby([rows[key] for key in by], sort=False)  # a replayed trace has no weighted percentiles
         return groups.max() if measure.sites == "max" else groups.first()
@@ -139,22 +140,43 @@ class StudyRuns(Folder):
 
     def too_short(self, measure: Measure) -> set[Any]:
         """Return each combination and protocol whose value is infinite only because its runs were too short."""
-        rows = self._rows(measure)
-        unbounded = rows.assign(short=short_runs(rows, self.recorded))[rows[measure.column].eq(math.inf)]
-        short = unbounded.groupby([*self.keys, "protocol"])["short"].all()
+        short = self.unbounded(self._rows(measure), measure.column).groupby([*self.keys, "protocol"])["short"].all()
         return {*short.index[short]}
 
+    def unbounded(self, rows: Frame, column: str) -> Frame:
+        """Select the ``rows`` whose ``column`` is infinite, and mark as ``short`` those whose run was too short."""
+        found = rows[rows[column].eq(math.inf)].assign(short=False)
+        for case, own in split_by(found, [*self.keys, "protocol"]).items():
+            found.loc[own.index, "short"] = short_runs(own, self.manifests.get(case[:-1], self.recorded))
+        return found
+
+    @cached_property
+    def has_clients(self) -> Series:
+        """For each row of a failover study, whether the site's clients survived the fault."""
+        found = self.results["given_up"].eq(0)
+        shared = self.manifest.get("setup", {}).get("sites", ())
+        for point, rows in split_by(self.results, self.keys).items():
+            found.loc[lost_clients(rows, self.manifests[point].sites if point in self.manifests else shared)] = False
+        return found
+
     def lower_bounds(self, measure: Measure) -> set[Any]:
-        """Return each combination and protocol whose true value may be larger."""
+        """Return each combination and protocol that never saturated, or whose outage outlasted the run."""
         rows = self._rows(measure)
-        return {*_censored(rows, measure)[[*self.keys, "protocol"]].itertuples(index=False, name=None)}
+        if measure.column == "max_throughput_ops":
+            rows = rows[rows["bottleneck"].eq(NOT_SATURATED)]
+        else:
+            rows = rows[rows["failed"] > 0] if measure.column == "unavailable_ms" else rows.iloc[:0]
+        return {*rows[[*self.keys, "protocol"]].itertuples(index=False, name=None)}
 
     def without_majority(self) -> set[Any]:
         """Return each combination and protocol in most of whose failover trials no majority of voters is left."""
-        if "majority_lost" not in self.results:
+        return self._usually(self.results, "majority_lost")
+
+    def _usually(self, rows: Frame, flag: str, least_share: float = 0.5) -> set[Any]:
+        if flag not in rows:
             return set()
-        shares = self.results.groupby([*self.keys, "protocol"])["majority_lost"].mean()
-        return {*shares.index[shares >= 0.5]}
+        shares = rows.groupby([*self.keys, "protocol"])[flag].mean()
+        return {*shares.index[shares >= least_share]}
 
     @cached_property
     def spared(self) -> set[Any]:
@@ -175,19 +197,15 @@ class StudyRuns(Folder):
     @cached_property
     def too_fast(self) -> set[Any]:
         """Each combination and protocol whose writes beat their lower bound in at least half of the runs."""
-        if BELOW_BOUND_COLUMN not in self.results:
-            return set()
-        shares = self.results.groupby([*self.keys, "protocol"])[BELOW_BOUND_COLUMN].mean()
-        return {*shares.index[shares >= TOO_FAST_SHARE]}
+        return self._usually(self.results, BELOW_BOUND_COLUMN, TOO_FAST_SHARE)
 
     @cached_property
     def tolerates(self) -> dict[Combination, dict[str, int]]:
-        """The failures that each protocol tolerates, by combination. Empty if they never differ, or are unknown."""
-        found: dict[Combination, dict[str, int]] = {}
-        rows = self.results.reindex(columns=[*self.keys, "protocol", TOLERATED_COLUMN]).dropna().drop_duplicates()
-        for *point, protocol, failures in rows.itertuples(index=False, name=None):
-            found.setdefault((*point,), {})[protocol] = failures
-        return found if any(map(weaker, found.values())) else {}
+        """The failures that each protocol tolerates, by combination. Empty if they are as usual, or unknown."""
+        stored = self.over_runs(TOLERATED_COLUMN, "min")
+        found = {point: {name: int(count) for name, count in own.items()} for point, own in stored.items()}
+        is_unusual = any(map(notable_tolerance, self.manifests.values()))
+        return found if is_unusual or any(map(weaker, found.values())) else {}
 
     @cached_property
     def growing(self) -> set[Any]:
@@ -195,10 +213,7 @@ class StudyRuns(Folder):
         rows = self.results
         if "metric" in rows and "p50_ms" in rows:
             rows = rows.assign(overloaded=rows["p50_ms"].eq(math.inf)).query("site == 'ALL' and metric == 'execute'")
-        if "overloaded" not in rows:
-            return set()
-        shares = rows.groupby([*self.keys, "protocol"])["overloaded"].mean()
-        return {*shares.index[shares >= 0.5]}
+        return self._usually(rows, "overloaded")
 
     def by_combination(self, measure: Measure, keys: Sequence[str] = ()) -> Series:
         """Return one value per combination and protocol. ``keys`` replaces ``self.keys`` in the index."""
@@ -252,10 +267,3 @@ def _has_several_faults(rows: Frame, varied: Sequence[str]) -> bool:
 def _untimed(line: str) -> str:
     """Drop the start of a stored fault: a trial delays it by a share of its protocol's own election timeout."""
     return fault_line(replace(parse_fault(line), at="", after=""))
-
-
-def _censored(rows: Frame, measure: Measure) -> Frame:
-    """Select rows that are only lower bounds, because the protocol never saturated or an outage outlasted the run."""
-    if measure.column == "max_throughput_ops":
-        return rows[rows["bottleneck"].eq(NOT_SATURATED)]
-    return rows[rows["failed"] > 0] if measure.column == "unavailable_ms" else rows.iloc[:0]

@@ -25,7 +25,7 @@ def summary(study: StudyValues) -> list[str]:
         [answer] = answers.values()
         return [answer.text, *answer.explanation]
 
-    limits = {point: [*short_limits(own), *fault_notes(own)] for point, own in maxima_of(study).items()}
+    limits = {point: [*short_limits(own, study.shown), *fault_notes(own)] for point, own in maxima_of(study).items()}
     sentences = [lead_sentence(study), *trial_notes(study), *tail_notes(study), *study.grid.stated(limits)]
     return [*filter(None, sentences), *answer_notes(study)]
 

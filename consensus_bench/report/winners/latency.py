@@ -174,6 +174,9 @@ def _by_mean_and_tail(
     tails = pd.Series({**tail.ms} if tail else {}, index=rivals, dtype=float)
     by_tail = leaders_in(orders[tail.name]) if tail else ()
     found = outcome(means, [*leaders_in(orders["mean"])], tails, [*by_tail])
+    is_best_in_both = means.eq(means.min()) & tails.eq(tails.min())
+    if found.verdict == "trade-off" and is_best_in_both.any():  # only noise withholds its win
+        return "uncertain", ()
     return found.verdict, tuple(found.winners)
 
 

@@ -252,3 +252,10 @@ def test_a_lead_in_throughput_needs_a_common_successor(sites, winners):
 def test_a_protocol_that_is_ahead_in_spite_of_its_client_timeout_is_ranked(x_ms, ranked):
     trials = {"a": [1000], "b": [1000], "x": [x_ms]}
     assert decide_downtime(trials, spread_ms=1000, left_out={"x": "client timeout"}).ranked == ranked
+
+
+@pytest.mark.parametrize(("mean", "kind"), [(69, "uncertain"), (73, "trade-off")])
+def test_there_is_no_trade_off_if_one_protocol_is_best_in_both(mean, kind):
+    means = statistic("mean", a=[mean] * 2, b=[71] * 2, c=[105] * 2)
+    tails = statistic("p99", a=[124] * 2, b=[170, 200], c=[128] * 2)
+    assert decide_latency(means, tails, Standing()).kind == kind
