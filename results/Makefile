@@ -8,9 +8,9 @@ COMPRESS = $(GENERATE).compress $@
 RECORD = @$(GENERATE).versions --generated $@ --arguments="$(ARGS)"
 # Each release regenerates these, in this order: the notebook reads the reference.
 EACH_RELEASE := reference notebook plan reproduce failover reads groups protection break liveness baselines winners \
-	map worked
+	map worked break-even
 # These take hours, or measure real systems. They keep the version that measured them.
-DATED := break-even live speed soak track-record explored state-counts libraries hashicorp sensitivity capacity \
+DATED := live etcd-load speed soak track-record explored state-counts libraries hashicorp sensitivity capacity \
 	sustained needless-elections calibration
 RESULTS := $(EACH_RELEASE) $(DATED)
 
@@ -35,8 +35,9 @@ reference: $(STAMP) ## The default comparison
 	$(RECORD)
 
 break-even: $(STAMP) ## The conflict rate at which EPaxos loses its latency advantage
-	rm -rf results/break-even/runs
-	$(BIN)/consensus-bench study results/break-even/scenario.toml --out results/break-even
+	rm -rf results/break-even
+	$(BIN)/consensus-bench study --protocols multi-paxos,epaxos --runs 5 --vary clients=1,3,10 \
+		--vary conflict=0,10,20,30,40,50,60,80,100 --out results/break-even
 	$(COMPRESS)
 	$(RECORD)
 
@@ -61,6 +62,10 @@ reproduce: $(STAMP) ## Published against simulated results, and their tables in 
 live: $(STAMP) etcd ## Simulated against measured results (needs Go, or etcd on the PATH)
 	PATH="$(ETCD):$$PATH" $(GENERATE).live $(ARGS)
 	$(COMPRESS)
+	$(RECORD)
+
+etcd-load: $(STAMP) ## raft-etcd against etcd and its library, on busy disks (needs Go, and etcd on the PATH)
+	$(GENERATE).etcd_load $(ARGS)
 	$(RECORD)
 
 failover: $(STAMP) ## Leader crashes, gray failures and election timeouts

@@ -3,7 +3,8 @@
 import pandas as pd
 import pytest
 
-from tools.results import accuracy
+from consensus_bench.reproduce.report import Reproduction
+from tools.results import accuracy, trust
 from tools.results.pages import RESULTS
 
 
@@ -22,17 +23,19 @@ def test_a_summary_gives_the_sizes_of_the_errors(errors, cell):
     assert accuracy.summary_cell(errors) == cell
 
 
-@pytest.mark.parametrize(
-    ("errors", "cell"),
-    [
-        ([0.02, -0.4, 0.1], "10 / 40 % (3 values)"),
-        ([0.001] * 9 + [-0.3], "1 / 30 %"),
-        ([0.1, 0.3, None], "20 / 30 % (excluding 1 failed prediction)"),
-        ([], "not validated"),
-    ],
-)
-def test_the_readme_counts_only_few_or_missing_values(errors, cell):
-    assert accuracy.brief_cell(errors) == cell
+def test_a_factor_is_the_real_value_over_the_simulated_one():
+    simulated_and_real = [(1.5, 15), (4, 2), (3, 3)]
+    errors = [simulated / real - 1 for simulated, real in simulated_and_real]
+    assert trust.factor_range([*errors, None]) == "0.5 to 10.0"
+
+
+def test_a_prediction_without_a_result_is_not_close():
+    assert trust.close_count([0.1, -0.09, -0.11, 0.11, None]).startswith("2 of 5 ")
+
+
+def test_the_lead_of_the_authors_epaxos_is_over_their_own_paxos():
+    paxos_ms = (75 + 138 + 143 + 224 + 293) / 5
+    assert trust.authors_lead(Reproduction(RESULTS / "reproduce")) == pytest.approx(1 - 131 / paxos_ms)
 
 
 def test_a_single_error_has_no_range():

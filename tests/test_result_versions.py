@@ -10,6 +10,7 @@ from tools.results.pages import RESULTS, ROOT
 
 MAKEFILE = (RESULTS / "Makefile").read_text(encoding="utf-8")
 RECORD = {"live": {"all": "0.7.0"}, "hashicorp": {"all": "0.8.0"}, "reproduce": {"all": "0.8.0"}}
+RECORD["etcd-load"] = {"all": "0.8.0"}
 
 
 def listed(variable):
@@ -55,13 +56,14 @@ def test_only_a_whole_run_raises_the_version(before, arguments, after, is_outdat
 def test_a_new_version_replaces_the_one_below_the_title():
     page = "# Title\n\nMeasured with version 0.1.0.\n\nText\n\n# Other\n"
     record = {"live": {"all": "0.7.0", "stalls": "0.8.0"}}
-    expected = "# Title\n\nMeasured with version 0.7.0, and the part `stalls` with 0.8.0.\n\nText\n\n# Other\n"
+    expected = "# Title\n\nMeasured with versions 0.7.0 and 0.8.0.\n\nText\n\n# Other\n"
     assert versions.stamped("results/live/live.md", page, record) == expected
 
 
 def test_a_table_from_several_results_names_the_version_of_each():
-    text = versions.stamped("docs/validation.md", "<!-- end live -->\n\n<!-- end accuracy -->\n\nText\n", RECORD)
-    sentence = "Measured with version 0.8.0 (`reproduce`, `hashicorp`) and 0.7.0 (`live`)."
+    page = "<!-- end live -->\n\n<!-- end etcd-load -->\n\n<!-- end accuracy -->\n\nText\n"
+    text = versions.stamped("docs/validation.md", page, RECORD)
+    sentence = "Measured with version 0.8.0 (`reproduce`, `etcd-load`, `hashicorp`) and 0.7.0 (`live`)."
     assert text.endswith(f"<!-- end accuracy -->\n\n{sentence}\n\nText\n")
 
 

@@ -1,11 +1,10 @@
-"""The simulation's errors by system and by protocol, from the results hashicorp, live and reproduce."""
+"""The simulation's errors by system and by protocol, from the results etcd-load, hashicorp, live and reproduce."""
 
 from __future__ import annotations
 
 import re
-import textwrap
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from statistics import median
 from typing import Final, TypeAlias
 
@@ -15,7 +14,7 @@ from consensus_bench.report.common.formatting import plural
 from consensus_bench.reproduce.experiment import MEASURED
 from consensus_bench.reproduce.report import Reproduction
 from consensus_bench.reproduce.values import Value
-from tools.results import hashicorp, live_stalls
+from tools.results import etcd_load, hashicorp, live_stalls
 from tools.results.pages import RESULTS, table
 
 _PUBLISHED: Final = {
@@ -73,7 +72,6 @@ _PROTOCOLS: Final = {
 """The row in which a simulated protocol or preset counts."""
 _EXAMPLES: Final = ("docs/examples/swift_raft.py:SwiftRaft",)
 """These are not shipped as protocols, so only the table by system has them."""
-_FEW_VALUES: Final = 10
 
 _Errors: TypeAlias = list[float | None]
 """Relative errors. None stands for a measurement for which the simulation has no result."""
@@ -146,6 +144,11 @@ def _etcd_stalls() -> list[str]:
     return ["etcd", "Live, stalled disk", "New timeout only", "", downtime, ""]
 
 
+def _etcd_under_load() -> list[str]:
+    latency = "mean: " + error_cell(etcd_load.errors(etcd_load.ETCD))
+    return ["etcd", "Live, one region, busy disks", "No", latency, "", ""]
+
+
 def _published_cell(values: Sequence[Value]) -> str:
     """Start with the statistics in the measures' names, such as the p50 of ``commit_p50_ms``."""
     statistics = sorted({name for value in values for name in re.findall(r"_(mean|p\d+)_ms", value.measure)})
@@ -189,7 +192,7 @@ def _independent_failover() -> Iterator[Sequence[str]]:
 
 def table_by_system() -> str:
     """Return the table of docs/validation.md, with a row for each comparison."""
-    rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls()]
+    rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls(), _etcd_under_load()]
     rows += [*_authors_code(), *_independent_failover(), *_published()]
     return table(("System", "Measured", "Blind", *_CATEGORIES), rows, texts=3)
 
@@ -213,16 +216,22 @@ def _predictions() -> Iterator[tuple[tuple[str, str], Value]]:
             yield (_PROTOCOLS[protocol], columns[value.category]), value
 
 
-def errors_by_protocol() -> dict[tuple[str, str], _Errors]:
-    """Return the error of every value that was measured on a real system and not fitted, by row and column."""
-    found: dict[tuple[str, str], _Errors] = defaultdict(list)
+def preset_errors() -> dict[str, _Errors]:
+    """Return the errors against this project's own measurements of etcd and hashicorp/raft, by column."""
+    found: dict[str, _Errors] = defaultdict(list)
     stalls = {"Failover": list(live_stalls.points(RESULTS / "live")["deviation"])}
+    busy_disks = {"Latency": list(etcd_load.errors(etcd_load.ETCD))}
     library = _hashicorp_errors(hashicorp.CASES)
     del library["Throughput"]  # its window limits it, so these small errors say nothing about the costs of a machine
-    for comparison in (library, _etcd_errors(), stalls):
+    for comparison in (library, _etcd_errors(), stalls, busy_disks):
         for column, errors in comparison.items():
-            found["Raft", column] += errors
+            found[column] += errors
+    return dict(found)
 
+
+def errors_by_protocol() -> dict[tuple[str, str], _Errors]:
+    """Return the error of every value that was measured on a real system and not fitted, by row and column."""
+    found = defaultdict(list, {("Raft", column): errors for column, errors in preset_errors().items()})
     for cell, value in _predictions():
         found[cell].append(value.deviation)
     return dict(found)
@@ -254,36 +263,16 @@ def summary_cell(errors: Sequence[float | None]) -> str:
     return f"median {typical} %, worst {max(sizes):.0f} % ({count})"
 
 
-def brief_cell(errors: Sequence[float | None]) -> str:
-    """Give the median and the largest size of the errors. The count is given only if it is small."""
-    sizes = [100 * abs(each) for each in errors if each is not None]
-    if len(sizes) < 2:
-        return summary_cell(errors)
-    cell = f"{max(median(sizes), 1):.0f} / {max(*sizes, 1):.0f} %"
-    if len(sizes) < len(errors):
-        return f"{cell} (excluding {plural(len(errors) - len(sizes), 'failed prediction')})"
-    return f"{cell} ({len(sizes)} values)" if len(sizes) < _FEW_VALUES else cell
-
-
-def _pooled(cell: Callable[[Sequence[float | None]], str]) -> str:
+def table_by_protocol() -> str:
+    """Return the table of docs/validation.md that pools all comparisons of a protocol."""
     errors = errors_by_protocol()
     rows = [
-        [protocol, *(cell(errors.get((protocol, column), [])) for column in _CATEGORIES)]
+        [protocol, *(summary_cell(errors.get((protocol, column), [])) for column in _CATEGORIES)]
         for protocol in dict.fromkeys(_PROTOCOLS.values())
     ]
-    return table(("Protocol", *_CATEGORIES), rows, texts=1 + len(_CATEGORIES))
-
-
-def brief_table() -> str:
-    """Return the README's table, which pools all comparisons of a protocol."""
+    pooled = table(("Protocol", *_CATEGORIES), rows, texts=1 + len(_CATEGORIES))
     worst_median = max(published_latency_medians().values())
-    note = (
-        "Most of that code ran on a simulated network. Against published latencies alone, the median "
-        f"errors are up to {100 * worst_median:.0f} %."
+    return (
+        f"Pooled by protocol, the sizes of these errors are:\n\n{pooled}\n\n"
+        f"Against published latencies alone, the median errors are up to {100 * worst_median:.0f} %."
     )
-    return f"{_pooled(brief_cell)}\n\n{textwrap.fill(note, 120)}"
-
-
-def table_by_protocol() -> str:
-    """Return the same table for docs/validation.md, with the number of values in every cell."""
-    return f"Pooled by protocol, the sizes of these errors are:\n\n{_pooled(summary_cell)}"

@@ -7,9 +7,10 @@ from io import StringIO
 from rich.console import Console
 
 from consensus_bench.report import load, print_summary
-from tools.results.accuracy import brief_table, table_by_protocol, table_by_system
+from tools.results.accuracy import table_by_protocol, table_by_system
 from tools.results.findings import further_findings, main_findings
 from tools.results.pages import RESULTS, ROOT, replace_block
+from tools.results.trust import trust_section
 
 
 def _scorecard() -> str:
@@ -22,7 +23,7 @@ def blocks() -> dict[str, dict[str, str]]:
     """Return the generated texts, by the path of their page and the name of their block."""
     run = load(RESULTS / "reference")
     return {
-        "README.md": {"findings": main_findings(run), "accuracy": brief_table()},
+        "README.md": {"findings": main_findings(run), "accuracy": trust_section()},
         "docs/tutorial.md": {"scorecard": _scorecard()},
         "docs/findings.md": {"findings": further_findings(run)},
         "docs/validation.md": {"accuracy": f"{table_by_system()}\n\n{table_by_protocol()}"},

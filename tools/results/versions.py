@@ -9,6 +9,7 @@ import argparse
 import json
 import re
 import tomllib
+from collections.abc import Iterable
 from typing import Final, TypeAlias
 
 from consensus_bench.report.common.formatting import joined
@@ -45,11 +46,12 @@ PAGES: Final = {
     "winners": ["winners/winners.md"],
 }
 """The pages in results/."""
-_ACCURACY: Final = ("reproduce", "hashicorp", "live")
+_ACCURACY: Final = ("reproduce", "etcd-load", "hashicorp", "live")
 BLOCKS: Final = {
     ("README.md", "accuracy"): _ACCURACY,
     ("docs/validation.md", "accuracy"): _ACCURACY,
     ("docs/validation.md", "live"): ("live",),
+    ("docs/validation.md", "etcd-load"): ("etcd-load",),
     ("docs/measures.md", "sensitivity"): ("sensitivity",),
     ("docs/measures.md", "calibration"): ("calibration",),
 }
@@ -78,9 +80,12 @@ def after_generating(record: Record, name: str, arguments: str, version: str) ->
     return record | {name: record[name] | {arguments: version}}
 
 
+def _in_order(versions: Iterable[str]) -> list[str]:
+    return sorted(set(versions), key=lambda version: [*map(int, version.split("."))])
+
+
 def _described(versions: dict[str, str]) -> str:
-    parts = [f"`{part}` with {version}" for part, version in versions.items() if part != WHOLE]
-    return ", and the part ".join([versions[WHOLE], *parts])
+    return joined(_in_order(versions.values()))
 
 
 def _sentence(record: Record, names: tuple[str, ...]) -> str:
@@ -88,14 +93,15 @@ def _sentence(record: Record, names: tuple[str, ...]) -> str:
     for name in names:
         by_version.setdefault(_described(record[name]), []).append(f"`{name}`")
     if len(by_version) == 1:
-        return f"Measured with version {_described(record[names[0]])}."
+        versions = record[names[0]]
+        noun = "versions" if len(versions) > 1 else "version"
+        return f"Measured with {noun} {_described(versions)}."
     listed = [f"{version} ({', '.join(results)})" for version, results in by_version.items()]
     return f"Measured with version {joined(listed)}."
 
 
 def _span(record: Record, names: tuple[str, ...]) -> str:
-    found = {version for name in names for version in record[name].values()}
-    first, *later = sorted(found, key=lambda version: [*map(int, version.split("."))])
+    first, *later = _in_order(version for name in names for version in record[name].values())
     return f"Measured with versions {first} to {later[-1]}." if later else f"Measured with version {first}."
 
 
