@@ -63,7 +63,8 @@ def interrupted(manifest: AnyManifest) -> list[str]:
     advice = "Run the same command to resume."
     if manifest.code.version != this_release():
         advice = f"Release {manifest.code.version} wrote them, so run scenario.toml into a new folder."
-    return [Note(f"Interrupted: the results cover {done} of {planned} runs.", advice)]
+    unit = "trials" if manifest.kind == "failover" else "runs"
+    return [Note(f"Interrupted: the results cover {done} of {planned} {unit}.", advice)]
 
 
 def tally(run: ComparisonFolder) -> str:

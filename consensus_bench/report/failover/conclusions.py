@@ -101,7 +101,7 @@ def brief_of(run: FailoverResults) -> Brief:
     block = block_of(run)  # first, so that a folder without tables is reported as such
     conclusions = [*block.verdicts, *block.explanation, safety_verdict(run)]
     setup = "\n".join(setup_lines(run))
-    warnings = [*warnings_of(run), *verdict_notes(run, concluded_faults(run))]
+    warnings = [*general_warnings(run.recorded), *verdict_notes(run, concluded_faults(run)), *_trial_warnings(run)]
     return Brief(setup, block.table, [*filter(None, conclusions)], warnings)
 
 
@@ -482,9 +482,13 @@ def safety_verdict(run: FailoverResults) -> str:
 
 def warnings_of(run: FailoverResults) -> list[str]:
     """Say what went wrong in the experiment."""
+    return [*general_warnings(run.recorded), *_trial_warnings(run)]
+
+
+def _trial_warnings(run: FailoverResults) -> list[str]:
     whole = run.trials[run.trials["site"] == ALL]
     recovered = whole[~whole["ongoing"].eq(True)]
-    text = general_warnings(run.recorded)
+    text: list[str] = []
     if short := int(recovered["after_ops"].isna().sum()):
         fact = f"{short} of {len(whole)} trials ended too soon to measure latency afterwards."
         text.append(Note(fact, "raise --duration."))
