@@ -342,9 +342,9 @@ def _is_upgraded(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
     data["options"] = recorded_options(stored["protocols"], stored.get("options", {}), data.pop("defaults", {}))
     if "profile" in data and resolved(data["profile"]) == resolved(scenario["profile"]):
         data["profile"] = scenario["profile"]
-    return set(different(data, with_former_responses(scenario))) <= {"zone_rtt_ms"} - set(
-        stored
-    )  # the first release had no zones
+
+    may_differ = {"zone_rtt_ms"} - set(stored)  # the first release had no zones
+    return set(different(data, with_former_responses(scenario))) <= may_differ
 
 
 def different(a: dict[str, Any], b: dict[str, Any]) -> list[str]:
