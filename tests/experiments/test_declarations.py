@@ -106,8 +106,9 @@ def test_a_leaderless_failover_has_no_leader_rows(tmp_path):
 
 @pytest.mark.slow
 def test_more_crashes_than_tolerated_are_the_stated_cause(tmp_path):
-    keys = {"fault": ["crash:Tokyo,Dublin"], "conflict": 100, "at": 1, "duration": 6}
-    run = cb.failover(protocols=["raft", "atlas"], out=tmp_path / "run", **keys, **TINY).run
+    """Atlas stops only if the crash leaves a command unfinished, which one client per site may not."""
+    keys = {**TINY, "clients": 4, "fault": ["crash:Tokyo,Dublin"], "conflict": 100, "at": 1, "duration": 6}
+    run = cb.failover(protocols=["raft", "atlas"], out=tmp_path / "run", **keys).run
     rows = {label: cells for label, *cells in brief_of(run).table.rows}
     assert rows["Tolerated failures"] == ["2", "1"]
     assert rows["Leader changes per trial"] == ["0", "n/a"]

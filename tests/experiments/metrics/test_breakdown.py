@@ -35,7 +35,7 @@ def test_the_parts_add_up(operations: list[tuple[int, int, bool]], minimum: int)
 def test_without_overhead_only_conflicts_add_to_the_network_minimum(tmp_path: Path) -> None:
     run = consensus_bench.compare(
         protocols=["raft", "epaxos"], profile="zero", jitter="none", workload={"conflict": 25, "clients": 4}, seeds=1,
-        duration=3, load_rates=[], conflict_levels=[], out=tmp_path, jobs=1,
+        duration=6, load_rates=[], conflict_levels=[], out=tmp_path, jobs=1,
     )  # fmt: skip
     raft, epaxos = (run.breakdown[run.breakdown["protocol"] == name] for name in run.protocols)
     assert len(raft) == len(epaxos) == 10

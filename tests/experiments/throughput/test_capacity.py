@@ -96,7 +96,7 @@ def estimate_of(**data: Any) -> Search:
         ({"receive_us": 20}, {}, "CPU", 1e6 / 60),
         ({"bandwidth_mbps": 80}, {}, "network", 1e7 / 50_000 / 2),
         ({"disk_mbps": 40}, {}, "disk", 5e6 / 50_000),
-        ({"receive_us": 200}, {"window": 8}, "window", 8 / 0.064),
+        ({"receive_us": 200}, {"window": 8}, "window", 8 / 0.0609),  # the RTT between Virginia and Oregon
         ({"receive_us": 1, "execute_us": 20}, {"batch_size": 50}, "CPU", 1e6 / 20.5),
     ],
 )
