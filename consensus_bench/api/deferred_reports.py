@@ -27,7 +27,7 @@ from consensus_bench.experiments.config.foreign_code import foreign_code
 from consensus_bench.experiments.runs.checkpoints import MANIFEST, read_manifest
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
-from consensus_bench.report.common.write import remove_report
+from consensus_bench.report.common.pages.write import remove_report
 from consensus_bench.report.player.stored import DEFERRED_FILE, read_scenes, remove_scenes
 
 _KINDS_WITH_SCENES: Final = ("compare", "failover")

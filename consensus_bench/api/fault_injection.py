@@ -21,7 +21,7 @@ from consensus_bench.contract.errors import ConfigError, at_least
 from consensus_bench.experiments.config.flag_values import settings_of
 from consensus_bench.experiments.runs.runner import Progress, silent
 from consensus_bench.experiments.runs.user_protocols import spec_of
-from consensus_bench.report.common.folder import Analysis
+from consensus_bench.report.common.pages.folder import Analysis
 
 if TYPE_CHECKING:
     from pandas import DataFrame

@@ -7,7 +7,7 @@ from typing import Any
 
 from consensus_bench.api.keywords import configured, plain
 from consensus_bench.experiments.config.fields import Config, Setting, as_text
-from consensus_bench.report.common.origin import Origin
+from consensus_bench.report.common.pages.origin import Origin
 
 
 def origin_of_call(config: type[Config], keywords: Mapping[str, Any], *arguments: str) -> Origin:

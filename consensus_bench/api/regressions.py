@@ -15,9 +15,9 @@ from consensus_bench.experiments.config.flag_values import check_choice, percent
 from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.metrics.intervals import Interval
 from consensus_bench.experiments.runs.saved_settings import changed_defaults, differences
+from consensus_bench.report.common.drawing.style import literal_text, mark_omitted, svg, why_omitted
 from consensus_bench.report.common.estimates import plus_minus
-from consensus_bench.report.common.page import Section, Table, number, section_html
-from consensus_bench.report.common.style import literal_text, mark_omitted, svg, why_omitted
+from consensus_bench.report.common.pages.page import Section, Table, number, section_html
 from consensus_bench.report.diff import Change, compare_folders
 from consensus_bench.report.diff_tables import release_of
 from consensus_bench.report.frames import split_by

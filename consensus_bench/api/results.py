@@ -23,10 +23,10 @@ from consensus_bench.experiments.runs.pool import submitted
 from consensus_bench.experiments.runs.runner import pool_size
 from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.experiments.study.store import RESULTS
-from consensus_bench.report.common.folder import Analysis, Charts, Folder
+from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.notes import Note, as_notes
-from consensus_bench.report.common.whole_figures import WholeFigure
+from consensus_bench.report.common.pages.folder import Analysis, Charts, Folder
 from consensus_bench.report.compare.write import write_report_of
 from consensus_bench.report.elections import ElectionTimes, write_election_report
 from consensus_bench.report.failover.sections import write_failover_report

@@ -22,9 +22,9 @@ from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.store import how_to_finish, unfinished_runs
 from consensus_bench.experiments.upgrades.scenarios import print_note
-from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.drawing.style import svg
 from consensus_bench.report.common.formatting import renamed
-from consensus_bench.report.common.style import svg
+from consensus_bench.report.common.pages.folder import Folder
 from consensus_bench.report.compare.plots.figures import RunWithFigures
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.paper import PaperLook, RunPlots, chart_names, plot_run

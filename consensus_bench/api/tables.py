@@ -7,7 +7,7 @@ from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from consensus_bench.report.common.folder import Analysis
+from consensus_bench.report.common.pages.folder import Analysis
 from consensus_bench.report.latencies import WithLatencies
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.samples import WithDowntimes, WithThroughputs

@@ -124,7 +124,7 @@ def command(
 def _draw(
     topology: Topology, replicas: Sequence[str], clients: Sequence[str], leader: str | None, folder: Path
 ) -> list[Path]:
-    from consensus_bench.report.common.maps import write_topology_figures
+    from consensus_bench.report.common.drawing.maps import write_topology_figures
 
     try:
         folder.mkdir(parents=True, exist_ok=True)

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.experiments.elections.backoff import Decision, needing_more
-from consensus_bench.report.common.style import BOUND, drawing, line, save, subplots
+from consensus_bench.report.common.drawing.style import BOUND, drawing, line, save, subplots
 
 MAX_BALLOTS: Final = 40
 MIN_SHARE: Final = 0.0008

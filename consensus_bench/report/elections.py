@@ -14,13 +14,8 @@ from consensus_bench.experiments.elections.tables import TIMES, read_elections, 
 from consensus_bench.experiments.metrics.definition import samples_needed
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.brief import print_paragraphs
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.election_setup import cities_of, election_setup
-from consensus_bench.report.common.folder import Charts, Folder
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.page import Section, Table, print_lines
-from consensus_bench.report.common.style import (
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import (
     BOUND,
     RC,
     drawing,
@@ -30,7 +25,12 @@ from consensus_bench.report.common.style import (
     save,
     subplots,
 )
-from consensus_bench.report.common.write import write_run_report
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.pages.brief import print_paragraphs
+from consensus_bench.report.common.pages.folder import Charts, Folder
+from consensus_bench.report.common.pages.page import Section, Table, print_lines
+from consensus_bench.report.common.pages.write import write_run_report
+from consensus_bench.report.common.setup.election_setup import cities_of, election_setup
 from consensus_bench.report.frames import protocol_table
 from consensus_bench.tabular.writing import open_csv
 

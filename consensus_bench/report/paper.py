@@ -12,14 +12,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.output import check_output, writing
-from consensus_bench.report.common.conditions import fault_lines
-from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.formatting import Places, filled, renamed
-from consensus_bench.report.common.latex import WithMath, needs_both_columns, tabular, write_caption, write_tex
-from consensus_bench.report.common.notes import facts
-from consensus_bench.report.common.page import Table
-from consensus_bench.report.common.row_chart import chart_inches
-from consensus_bench.report.common.style import (
+from consensus_bench.report.common.drawing.style import (
     at_width,
     displayable,
     legend_above,
@@ -28,7 +21,14 @@ from consensus_bench.report.common.style import (
     save_for_paper,
     small_points,
 )
-from consensus_bench.report.common.whole_figures import DESIGNED_POINTS, LEAST_INCHES, magnify
+from consensus_bench.report.common.drawing.whole_figures import DESIGNED_POINTS, LEAST_INCHES, magnify
+from consensus_bench.report.common.formatting import Places, filled, renamed
+from consensus_bench.report.common.notes import facts
+from consensus_bench.report.common.outcomes.row_chart import chart_inches
+from consensus_bench.report.common.pages.folder import Folder
+from consensus_bench.report.common.pages.latex import WithMath, needs_both_columns, tabular, write_caption, write_tex
+from consensus_bench.report.common.pages.page import Table
+from consensus_bench.report.common.setup.conditions import fault_lines
 from consensus_bench.report.compare.plots import figures
 from consensus_bench.report.failover import charts as failover
 from consensus_bench.report.failover.conclusions import fault_table, fault_title
@@ -204,7 +204,7 @@ def _whole_figure(run: Folder, name: str, options: Mapping[str, str], look: Pape
 def _chart(run: Folder, name: str, options: Mapping[str, str], look: PaperLook) -> RunChart:
     from matplotlib.figure import Figure
 
-    from consensus_bench.report.common.chart_data import chart_data
+    from consensus_bench.report.common.drawing.chart_data import chart_data
 
     figure = Figure((look.width, _ASPECT * look.width), layout="constrained")
     inches = 0.0

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.report.common.style import BOUND, PALETTE, legend_above, new_figure
-from consensus_bench.report.common.wrapping import wrapped
+from consensus_bench.report.common.drawing.style import BOUND, PALETTE, legend_above, new_figure
+from consensus_bench.report.common.drawing.wrapping import wrapped
 from consensus_bench.reproduce.values import Value
 
 if TYPE_CHECKING:

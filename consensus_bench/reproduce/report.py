@@ -13,11 +13,11 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.report.common.folder import Folder
-from consensus_bench.report.common.page import MISSING, Section, Table, print_lines, print_section, print_table
-from consensus_bench.report.common.style import PANEL, drawing, save
-from consensus_bench.report.common.whole_figures import WholeFigure
-from consensus_bench.report.common.write import write_run_report
+from consensus_bench.report.common.drawing.style import PANEL, drawing, save
+from consensus_bench.report.common.drawing.whole_figures import WholeFigure
+from consensus_bench.report.common.pages.folder import Folder
+from consensus_bench.report.common.pages.page import MISSING, Section, Table, print_lines, print_section, print_table
+from consensus_bench.report.common.pages.write import write_run_report
 from consensus_bench.reproduce.experiment import MEASURED, MEASURES, NOT_MEASURED, Experiment, classified
 from consensus_bench.reproduce.figures import UNITS, deviation_plot, parity_plot, unit_of
 from consensus_bench.reproduce.values import DEFINITIONS, TABLE, Value, compare_values, simulated_cases

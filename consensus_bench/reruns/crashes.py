@@ -16,8 +16,8 @@ from consensus_bench.experiments.metrics.outage import trial_gaps
 from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.impact import site_groups, worst_per_trial
-from consensus_bench.report.common.trials import lacks_quorum
+from consensus_bench.report.common.outcomes.impact import site_groups, worst_per_trial
+from consensus_bench.report.common.outcomes.trials import lacks_quorum
 from consensus_bench.report.failover.conclusions import fault_title
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.player.scene import Panel, Scene, Step

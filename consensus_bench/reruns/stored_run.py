@@ -27,7 +27,7 @@ from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
 from consensus_bench.experiments.runs.tables import reading_table
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
-from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.drawing.colours import Looks
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame

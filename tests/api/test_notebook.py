@@ -20,7 +20,7 @@ import consensus_bench
 from consensus_bench import load
 from consensus_bench.checking.game.stages import shipped_stages
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.common.style import literal_text
+from consensus_bench.report.common.drawing.style import literal_text
 
 RESULTS = Path(__file__).resolve().parents[2] / "results"
 PASSES, FAILS = ("no violation", False), ("violated: agreement", True)

@@ -22,7 +22,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.former_keys import replanned
-from consensus_bench.report.common.presets import system_presets
+from consensus_bench.report.common.setup.presets import system_presets
 from consensus_bench.report.player.stored import read_scenes
 
 EXAMPLES = Path(__file__).parents[2] / "docs/examples"

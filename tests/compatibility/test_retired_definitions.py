@@ -13,7 +13,7 @@ from consensus_bench.experiments.elections.run import Elections, prepare, run_el
 from consensus_bench.experiments.metrics.staleness import StalenessSummary, summarise_staleness
 from consensus_bench.experiments.placement.steady_state import tail_latency
 from consensus_bench.report import load
-from consensus_bench.report.common.caveats import TOO_SHORT, offered_load
+from consensus_bench.report.common.outcomes.caveats import TOO_SHORT, offered_load
 from consensus_bench.report.compare.page.capacity import sweep_bottleneck
 from consensus_bench.report.compare.samples.exclusions import without_spared
 from consensus_bench.report.compare.samples.summary import rank_with_ties

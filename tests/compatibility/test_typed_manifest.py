@@ -8,7 +8,7 @@ from released import RELEASES, files
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.variants import variants
+from consensus_bench.report.common.setup.variants import variants
 
 
 def saved(release, kind):

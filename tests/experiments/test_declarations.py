@@ -17,7 +17,7 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.runs.manifest import manifest_settings
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.report.common.fault_names import describe_fault
+from consensus_bench.report.common.setup.fault_names import describe_fault
 from consensus_bench.report.failover.conclusions import brief_of, fault_title
 from consensus_bench.report.failover.tables import phases_table
 from consensus_bench.report.study.sections import StudyReport

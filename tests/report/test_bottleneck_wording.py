@@ -10,8 +10,8 @@ import pytest
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.bottlenecks import fault_notes, full_causes, short_causes
-from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima
-from consensus_bench.report.common.presets import batching_alone, saturated_without
+from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum, explained_maxima
+from consensus_bench.report.common.setup.presets import batching_alone, saturated_without
 
 
 def search(protocol: str, resource: str = "CPU", ops: float = 100.0, **columns: Any) -> dict[str, Any]:

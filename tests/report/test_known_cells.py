@@ -17,8 +17,8 @@ from matplotlib.patches import StepPatch
 from msgspec import to_builtins
 
 from consensus_bench.report.answers.bottlenecks import operation_name
-from consensus_bench.report.common.maxima import printed_maxima
-from consensus_bench.report.common.style import drawing
+from consensus_bench.report.common.drawing.style import drawing
+from consensus_bench.report.common.outcomes.maxima import printed_maxima
 from consensus_bench.report.compare.plots.figures import FIGURES, panel
 from consensus_bench.report.compare.plots.main_charts import failover_groups, latency_groups, throughput_groups
 from consensus_bench.report.compare.plots.metrics import metrics_figure

@@ -7,8 +7,8 @@ import run_folder
 from msgspec.structs import replace
 from released import unpack
 
-from consensus_bench.report.common.impact import overview
-from consensus_bench.report.common.row_chart import trials_row
+from consensus_bench.report.common.outcomes.impact import overview
+from consensus_bench.report.common.outcomes.row_chart import trials_row
 from consensus_bench.report.compare.samples.noise import noisy_ranges
 from consensus_bench.report.load import load
 from consensus_bench.report.throughput import Throughput

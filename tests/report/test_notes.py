@@ -14,8 +14,8 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.inputs.notices import Doubt
 from consensus_bench.report import write_comparison
 from consensus_bench.report.answers.answer import Answer
-from consensus_bench.report.common.caveats import COORDINATED_OMISSION
 from consensus_bench.report.common.notes import Note, as_notes, condition, facts, input_note
+from consensus_bench.report.common.outcomes.caveats import COORDINATED_OMISSION
 from consensus_bench.report.winners.decision import Decision
 
 REFERENCE = Path(__file__).parents[2] / "results/reference"

@@ -6,7 +6,7 @@ import pandas as pd
 import pytest
 import run_folder
 
-from consensus_bench.report.common.caveats import NOT_SATURATED
+from consensus_bench.report.common.outcomes.caveats import NOT_SATURATED
 from consensus_bench.report.throughput import Throughput, next_command
 
 

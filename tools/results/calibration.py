@@ -24,8 +24,8 @@ from consensus_bench.experiments.failover.scenario import Failover, make_failove
 from consensus_bench.experiments.failover.stopping import is_precise, next_count, with_open_tails
 from consensus_bench.experiments.metrics.election_spread import USUAL_SPREAD_MS
 from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.report.common.capacities import capacities
-from consensus_bench.report.common.impact import times_by_seed
+from consensus_bench.report.common.outcomes.capacities import capacities
+from consensus_bench.report.common.outcomes.impact import times_by_seed
 from consensus_bench.report.compare.samples.decisions import latencies_of
 from consensus_bench.report.compare.samples.exclusions import standing_of
 from consensus_bench.report.compare.samples.option_choices import maxima_by_choice

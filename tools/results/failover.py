@@ -15,9 +15,9 @@ from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.runs.tables import write_csv
-from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import drawing, save
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import drawing, save
 from consensus_bench.report.failover.sections import write_failover_report
 from consensus_bench.report.failover.tables import rows_of
 from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table

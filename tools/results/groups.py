@@ -17,8 +17,8 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.experiments.throughput.tasks import Findings, scorecard_searches
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.style import drawing, save
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import drawing, save
 from consensus_bench.report.winners.decision import TIE
 from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 from tools.results.runs import checked, failover

@@ -11,8 +11,8 @@ from typing import Final
 import pandas as pd
 
 import consensus_bench
+from consensus_bench.report.common.drawing.style import drawing, save
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import drawing, save
 from consensus_bench.report.study.sections import StudyReport
 from consensus_bench.report.study.verdict_map import verdict_map
 from consensus_bench.report.study.verdicts import MEAN, TAIL, verdicts

@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.config.scenario import DEFAULT_SITES
 from consensus_bench.experiments.runs.tables import write_csv
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.style import drawing, save
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import drawing, save
 from tools.results.pages import RESULTS, table
 from tools.results.runs import capacities, comparison
 

@@ -10,7 +10,7 @@ import matplotlib.pyplot as plt
 import pandas as pd
 from matplotlib.figure import Figure
 
-from consensus_bench.report.common.style import BOUND, PANEL, drawing, line, save
+from consensus_bench.report.common.drawing.style import BOUND, PANEL, drawing, line, save
 from consensus_bench.report.failover.results import FailoverResults
 from tools.results.worked_commands import REGIONS, ZONES, run_and_store, run_changed, store
 from tools.results.worked_figures import INCHES

@@ -11,8 +11,8 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from msgspec.structs import replace
 
+from consensus_bench.report.common.drawing.style import BOUND, PALETTE
 from consensus_bench.report.common.formatting import seconds
-from consensus_bench.report.common.style import BOUND, PALETTE
 from consensus_bench.report.player.figure import operations_figure
 from consensus_bench.report.player.scene import Scene
 from consensus_bench.report.study.charts import draw_along

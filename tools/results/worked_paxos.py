@@ -7,7 +7,7 @@ from typing import Final
 import pandas as pd
 
 from consensus_bench.report.common.formatting import seconds
-from consensus_bench.report.common.impact import median_trial
+from consensus_bench.report.common.outcomes.impact import median_trial
 from tools.results.worked_text import item, paragraph, require, stored_table
 
 _ALIKE: Final = 1.2

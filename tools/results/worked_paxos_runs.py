@@ -10,8 +10,8 @@ import pandas as pd
 from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 
-from consensus_bench.report.common.impact import median_trial
-from consensus_bench.report.common.style import MARKERS, PALETTE, PANEL, drawing, legend_above, save
+from consensus_bench.report.common.drawing.style import MARKERS, PALETTE, PANEL, drawing, legend_above, save
+from consensus_bench.report.common.outcomes.impact import median_trial
 from consensus_bench.report.failover.results import FailoverResults
 from tools.results.worked_commands import SITES, ZONES, run_and_store, run_changed
 from tools.results.worked_figures import INCHES

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from consensus_bench.checking.report.labels import label_of, message_of
 from consensus_bench.checking.report.model_check import numbered_steps
 from consensus_bench.checking.report.spacetime import LEFT, MARGIN, Picture, columns_of, stacked
-from consensus_bench.report.common.style import drawing, save
+from consensus_bench.report.common.drawing.style import drawing, save
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -14,7 +14,7 @@ from consensus_bench.contract import Command, ConfigError
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario
-from consensus_bench.report.common.colours import Looks
+from consensus_bench.report.common.drawing.colours import Looks
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.player.scene import Panel, Scene, Step
 from consensus_bench.report.player.wording import dotted

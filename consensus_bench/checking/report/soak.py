@@ -21,11 +21,11 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.report.common.faults import FAULT
-from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.drawing.style import BOUND, PALETTE, drawing, save
 from consensus_bench.report.common.formatting import display_name, filled
-from consensus_bench.report.common.page import Section
-from consensus_bench.report.common.style import BOUND, PALETTE, drawing, save
+from consensus_bench.report.common.outcomes.faults import FAULT
+from consensus_bench.report.common.pages.folder import Folder
+from consensus_bench.report.common.pages.page import Section
 from consensus_bench.report.frames import Frame, protocol_table
 from consensus_bench.simulation.faults.kinds import KINDS, LinkFault
 from consensus_bench.simulation.recorder import Recorded

@@ -25,7 +25,7 @@ from consensus_bench.checking.report.step_notes import (
     state_notes,
 )
 from consensus_bench.checking.report.text_layout import FONT, LINE, Box, Line, Segment, place_along, width_of
-from consensus_bench.report.common.style import PALETTE, drawing, literal_text, save
+from consensus_bench.report.common.drawing.style import PALETTE, drawing, literal_text, save
 from consensus_bench.report.player.scene import REJECTED, name_and_tone
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ from base64 import b64encode
 
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.checking.report.spacetime import space_time
-from consensus_bench.report.common.style import svg
+from consensus_bench.report.common.drawing.style import svg
 
 
 def still_diagram(trace: Trace) -> str:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from functools import cache
 from typing import Final, NamedTuple, TypeAlias
 
-from consensus_bench.report.common.style import RC
+from consensus_bench.report.common.drawing.style import RC
 
 FONT: Final = 8.5
 """The size of labels in points."""

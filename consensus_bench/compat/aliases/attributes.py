@@ -311,7 +311,7 @@ ATTRIBUTES: Final = {
             "caught_up": "maybe_send_timeout_now",
         }
     },
-    "report.common.folder": {"Folder": {"answer": "summary_section"}},
+    "report.common.pages.folder": {"Folder": {"answer": "summary_section"}},
     "report.common.formatting": {"Places": {"told": "with_cities"}},
     "report.diff": {"Change": {"surely": "significant", "times": "ratio"}},
     "report.failover.results": {

@@ -63,7 +63,7 @@ KEYWORDS: Final = {
     "experiments.config.resolve": {"check_admin_commands": {"contestants": "entries"}},
     "experiments.config.run_list": {"run_settings": {"contestant": "entry"}},
     "experiments.metrics.latency": {"survival_curve": {"waited_ns": "elapsed_ns", "answered": "completed"}},
-    "report.common.maps": {"world_map": {"waits": "latency_ms"}},
+    "report.common.drawing.maps": {"world_map": {"waits": "latency_ms"}},
     "report.failover.charts": {"draw_outage": {"study": "run"}, "draw_timeline": {"study": "run"}},
     "report.failover.sections": {"counts": {"study": "run"}, "summary_text": {"study": "run"}},
     "report.failover.tables": {"rows_of": {"study": "run"}},

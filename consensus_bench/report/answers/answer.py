@@ -10,7 +10,7 @@ import msgspec
 
 from consensus_bench.report.common.formatting import display_name, joined, under_each
 from consensus_bench.report.common.notes import Note, as_notes, notes_among
-from consensus_bench.report.common.verdicts import with_tolerance
+from consensus_bench.report.common.outcomes.verdicts import with_tolerance
 from consensus_bench.report.winners.decision import INCOMPARABLE, Decision
 from consensus_bench.report.winners.latency import Standing
 

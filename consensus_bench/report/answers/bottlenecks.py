@@ -11,7 +11,7 @@ from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK, Co
 from consensus_bench.experiments.throughput.search import BUSY, LATENCY_TARGET, NO_LOAD, NOT_SATURATED, UNEXPLAINED
 from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.formatting import joined
-from consensus_bench.report.common.maxima import ExplainedMaximum
+from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum
 from consensus_bench.report.common.site_names import (
     Named,
     named_cause,

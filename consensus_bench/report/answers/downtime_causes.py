@@ -9,9 +9,10 @@ from typing import Final
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.answers.downtime import span_of, timeout_part
-from consensus_bench.report.common.downtime_phases import PHASES, phases_at, phases_of, trials_near
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.common.impact import (
+from consensus_bench.report.common.notes import condition
+from consensus_bench.report.common.outcomes.downtime_phases import PHASES, phases_at, phases_of, trials_near
+from consensus_bench.report.common.outcomes.impact import (
     MIN_EXTRA_GAP_MS,
     median_trial,
     outage_measure,
@@ -19,8 +20,7 @@ from consensus_bench.report.common.impact import (
     times_by_seed,
     worst_per_trial,
 )
-from consensus_bench.report.common.notes import condition
-from consensus_bench.report.common.trials import (
+from consensus_bench.report.common.outcomes.trials import (
     ended_by_timeout,
     has_measured_causes,
     lacks_quorum,

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from consensus_bench.report.common.formatting import display_name, plural
-from consensus_bench.report.common.impact import median_trial, outage_text
-from consensus_bench.report.common.page import latency_cell
+from consensus_bench.report.common.outcomes.impact import median_trial, outage_text
+from consensus_bench.report.common.pages.page import latency_cell
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.winners.decision import Reason
 

@@ -9,9 +9,9 @@ from typing import Final
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
 from consensus_bench.report.answers.downtime import span_of
-from consensus_bench.report.common.caveats import OUTAGE_MS
 from consensus_bench.report.common.formatting import joined
-from consensus_bench.report.common.page import latency_cell
+from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
+from consensus_bench.report.common.pages.page import latency_cell
 from consensus_bench.report.winners.decision import Decision, gap
 from consensus_bench.report.winners.latency import SIMILAR, deciding_statistic, tail_name
 

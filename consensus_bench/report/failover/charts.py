@@ -8,11 +8,18 @@ from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.downtime_phases import BY_PHASE, downtime_by_phase
-from consensus_bench.report.common.faults import FAULT, lanes, with_cities
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import (
+    figure_inches,
+    legend_above,
+    name_columns,
+    released_labels,
+    subplots,
+)
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.impact import (
+from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE, downtime_by_phase
+from consensus_bench.report.common.outcomes.faults import FAULT, lanes, with_cities
+from consensus_bench.report.common.outcomes.impact import (
     beside_worst_site,
     median_trial,
     mixed_kinds,
@@ -20,10 +27,9 @@ from consensus_bench.report.common.impact import (
     site_groups,
     worst_per_trial,
 )
+from consensus_bench.report.common.outcomes.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
 from consensus_bench.report.common.released_terms import in_released_terms
-from consensus_bench.report.common.row_chart import ChartRow, RowGroup, chart_inches, draw_rows, trials_row
-from consensus_bench.report.common.scenario_rows import fault_text
-from consensus_bench.report.common.style import figure_inches, legend_above, name_columns, released_labels, subplots
+from consensus_bench.report.common.setup.scenario_rows import fault_text
 from consensus_bench.report.failover.conclusions import compared_trials, fault_title, headline_trials
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.timeline import Timeline, timeline_of

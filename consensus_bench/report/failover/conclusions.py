@@ -26,17 +26,12 @@ from consensus_bench.report.answers.downtime_causes import (
 )
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
 from consensus_bench.report.answers.real_code import failover_caveats, leader_disk_caveats
-from consensus_bench.report.common.blocks import Block
-from consensus_bench.report.common.brief import Brief
-from consensus_bench.report.common.caveats import with_local_reads
-from consensus_bench.report.common.checks import general_warnings, safety_line
-from consensus_bench.report.common.cluster_lines import cluster_lines
-from consensus_bench.report.common.conditions import run_lines
-from consensus_bench.report.common.fault_names import fault_heading
-from consensus_bench.report.common.faults import outcomes, with_cities
 from consensus_bench.report.common.formatting import display_name, joined, plural, under_each
-from consensus_bench.report.common.groups import with_several_groups
-from consensus_bench.report.common.impact import (
+from consensus_bench.report.common.notes import Note, notes_among
+from consensus_bench.report.common.outcomes.caveats import with_local_reads
+from consensus_bench.report.common.outcomes.checks import general_warnings, safety_line
+from consensus_bench.report.common.outcomes.faults import outcomes, with_cities
+from consensus_bench.report.common.outcomes.impact import (
     FAULT_SITE,
     SURVIVING_SITES,
     beside_worst_site,
@@ -51,11 +46,7 @@ from consensus_bench.report.common.impact import (
     times_by_seed,
     worst_per_trial,
 )
-from consensus_bench.report.common.notes import Note, notes_among
-from consensus_bench.report.common.page import Table
-from consensus_bench.report.common.presets import saturated_without
-from consensus_bench.report.common.site_names import named_cause
-from consensus_bench.report.common.trials import (
+from consensus_bench.report.common.outcomes.trials import (
     SATURATES,
     has_measured_causes,
     lacks_quorum,
@@ -64,7 +55,7 @@ from consensus_bench.report.common.trials import (
     timeout_waits_ms,
     without_cut_off,
 )
-from consensus_bench.report.common.verdicts import (
+from consensus_bench.report.common.outcomes.verdicts import (
     MISSED,
     TOLERATED,
     injected_rows,
@@ -73,6 +64,15 @@ from consensus_bench.report.common.verdicts import (
     notable_tolerance,
     weaker,
 )
+from consensus_bench.report.common.pages.blocks import Block
+from consensus_bench.report.common.pages.brief import Brief
+from consensus_bench.report.common.pages.page import Table
+from consensus_bench.report.common.setup.cluster_lines import cluster_lines
+from consensus_bench.report.common.setup.conditions import run_lines
+from consensus_bench.report.common.setup.fault_names import fault_heading
+from consensus_bench.report.common.setup.groups import with_several_groups
+from consensus_bench.report.common.setup.presets import saturated_without
+from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.memo import remembered

@@ -16,9 +16,9 @@ from consensus_bench.experiments.failover.trial import fault_names
 from consensus_bench.experiments.metrics.latency import NS_PER_MS
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.caveats import with_local_reads
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.impact import (
+from consensus_bench.report.common.outcomes.caveats import with_local_reads
+from consensus_bench.report.common.outcomes.impact import (
     LOST_CLIENTS,
     NEAREST,
     mixed_kinds,

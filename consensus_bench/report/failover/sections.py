@@ -11,25 +11,25 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.common.blocks import print_block
-from consensus_bench.report.common.brief import print_paragraphs
-from consensus_bench.report.common.caveats import failover_best_case
-from consensus_bench.report.common.checks import VERDICTS, check_label
-from consensus_bench.report.common.downtime_phases import BY_PHASE
-from consensus_bench.report.common.faults import kind_descriptions, outcomes, with_cities
-from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.drawing.style import PANEL, drawing, save
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.impact import DOWNTIME
 from consensus_bench.report.common.noisy_tails import legend_for
 from consensus_bench.report.common.notes import Note
-from consensus_bench.report.common.page import Card, Section, Table, collapsed, print_section, print_table
-from consensus_bench.report.common.roles import leader_notes, new_leader_tables, role_lines
-from consensus_bench.report.common.row_chart import ROW_PANEL
-from consensus_bench.report.common.scenario_rows import scenario_rows
-from consensus_bench.report.common.settings import preamble
-from consensus_bench.report.common.style import PANEL, drawing, save
-from consensus_bench.report.common.variants import variants
-from consensus_bench.report.common.write import write_run_report
+from consensus_bench.report.common.outcomes.caveats import failover_best_case
+from consensus_bench.report.common.outcomes.checks import VERDICTS, check_label
+from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE
+from consensus_bench.report.common.outcomes.faults import kind_descriptions, outcomes, with_cities
+from consensus_bench.report.common.outcomes.impact import DOWNTIME
+from consensus_bench.report.common.outcomes.row_chart import ROW_PANEL
+from consensus_bench.report.common.pages.blocks import print_block
+from consensus_bench.report.common.pages.brief import print_paragraphs
+from consensus_bench.report.common.pages.folder import Folder
+from consensus_bench.report.common.pages.page import Card, Section, Table, collapsed, print_section, print_table
+from consensus_bench.report.common.pages.write import write_run_report
+from consensus_bench.report.common.setup.roles import leader_notes, new_leader_tables, role_lines
+from consensus_bench.report.common.setup.scenario_rows import scenario_rows
+from consensus_bench.report.common.setup.settings import preamble
+from consensus_bench.report.common.setup.variants import variants
 from consensus_bench.report.failover.charts import (
     draw_downtime_by_phase,
     draw_outage,

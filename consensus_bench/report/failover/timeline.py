@@ -15,7 +15,7 @@ from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.common.impact import mixed_kinds
+from consensus_bench.report.common.outcomes.impact import mixed_kinds
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by
 

@@ -18,10 +18,10 @@ from consensus_bench.experiments.placement.stall_evidence import ABOUT_A_DAY, DA
 from consensus_bench.experiments.placement.system_settings import ETCD_DEFAULT_MS, ETCD_MAX_ELECTION_MS
 from consensus_bench.inputs.disks.query_results import WEEK_QUERY
 from consensus_bench.inputs.disks.stalls import MemberStalls, Stalls
-from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.formatting import joined, seconds
 from consensus_bench.report.common.notes import Note, as_notes
-from consensus_bench.report.common.page import Section, Table, print_lines, print_table, text_width
+from consensus_bench.report.common.pages.brief import print_paragraphs
+from consensus_bench.report.common.pages.page import Section, Table, print_lines, print_table, text_width
 from consensus_bench.simulation.profiles import Profile
 
 if TYPE_CHECKING:

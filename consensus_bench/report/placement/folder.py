@@ -14,11 +14,11 @@ from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.inputs.notices import with_facts
-from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.drawing.style import figure_inches, new_figure
+from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.common.notes import Note, input_note
-from consensus_bench.report.common.page import MISSING, Section, Table, number
-from consensus_bench.report.common.style import figure_inches, new_figure
-from consensus_bench.report.common.whole_figures import WholeFigure
+from consensus_bench.report.common.pages.folder import Folder
+from consensus_bench.report.common.pages.page import MISSING, Section, Table, number
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure
@@ -81,7 +81,7 @@ class PlanFolder(Folder):
         return {"map": WholeFigure(self._map, caption)} if (self.folder / "map.svg").exists() else {}
 
     def _map(self) -> Figure:
-        from consensus_bench.report.common.maps import world_map
+        from consensus_bench.report.common.drawing.maps import world_map
 
         scenario = load_scenario(self.folder / "plan.toml")
         best = self._rows[0]

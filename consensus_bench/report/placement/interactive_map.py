@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.placement.system_settings import SystemSettings
-from consensus_bench.report.common.maps import world_map
-from consensus_bench.report.common.origin import UNKNOWN_ORIGIN, Origin
-from consensus_bench.report.common.page import Section, Table, load_template, number
-from consensus_bench.report.common.style import literal_text, save
+from consensus_bench.report.common.drawing.maps import world_map
+from consensus_bench.report.common.drawing.style import literal_text, save
+from consensus_bench.report.common.pages.origin import UNKNOWN_ORIGIN, Origin
+from consensus_bench.report.common.pages.page import Section, Table, load_template, number
 from consensus_bench.report.placement.answer import downtime_sentence
 from consensus_bench.report.placement.names import cities, city, family, leader_first, preferred_leaders
 from consensus_bench.topology import Topology, shipped_folder

@@ -9,7 +9,7 @@ from typing import Final
 
 from consensus_bench.experiments.placement.results import Plan
 from consensus_bench.report.common.notes import Note, as_notes, input_note, notes_among
-from consensus_bench.report.common.page import Section
+from consensus_bench.report.common.pages.page import Section
 from consensus_bench.report.placement.answer import ranking_notes
 from consensus_bench.report.placement.system import settings_notes, system_sections
 

@@ -10,7 +10,7 @@ from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.placement.results import Plan, RoleEffect, Traffic
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.common.page import MISSING, Section, Table
+from consensus_bench.report.common.pages.page import MISSING, Section, Table
 from consensus_bench.report.placement.names import OBJECTIVES, city, family, span, system_name
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority

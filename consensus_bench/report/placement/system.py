@@ -13,10 +13,10 @@ from consensus_bench.experiments.placement.results import Plan
 from consensus_bench.experiments.placement.settings import Planning
 from consensus_bench.experiments.placement.system_settings import ETCD_DEFAULT_MS, SystemSettings
 from consensus_bench.experiments.upgrades.system_presets import options_under_load
-from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.formatting import seconds
 from consensus_bench.report.common.notes import Note, as_notes, condition, notes_among
-from consensus_bench.report.common.page import Section, Table, print_lines, print_table, text_width
+from consensus_bench.report.common.pages.brief import print_paragraphs
+from consensus_bench.report.common.pages.page import Section, Table, print_lines, print_table, text_width
 from consensus_bench.report.placement.answer import print_code, print_settings
 from consensus_bench.report.placement.etcd_timeout import DISK_KEY, disk_section, print_disk_section
 from consensus_bench.report.placement.failures import failures_section, tie_breaker_section

@@ -21,9 +21,9 @@ from consensus_bench.experiments.placement.results import (
 )
 from consensus_bench.experiments.placement.system_settings import SYSTEMS
 from consensus_bench.experiments.placement.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
-from consensus_bench.report.common.brief import print_paragraphs
 from consensus_bench.report.common.formatting import display_name, joined, seconds
-from consensus_bench.report.common.page import MISSING, Section, Table, print_table
+from consensus_bench.report.common.pages.brief import print_paragraphs
+from consensus_bench.report.common.pages.page import MISSING, Section, Table, print_table
 from consensus_bench.report.placement.answer import print_answer, print_settings
 from consensus_bench.report.placement.etcd_timeout import choice_as_data
 from consensus_bench.report.placement.names import (

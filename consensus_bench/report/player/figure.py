@@ -5,9 +5,9 @@ from __future__ import annotations
 import textwrap
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.report.common.colours import COLOURS
+from consensus_bench.report.common.drawing.colours import COLOURS
+from consensus_bench.report.common.drawing.style import RC, literal_text, new_figure
 from consensus_bench.report.common.formatting import NAMES, display_name
-from consensus_bench.report.common.style import RC, literal_text, new_figure
 from consensus_bench.report.player.scene import LEADER, Panel, Scene
 
 if TYPE_CHECKING:

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.experiments.study.grid import independent_keys
+from consensus_bench.report.common.drawing.style import PANEL
 from consensus_bench.report.common.formatting import filled, joined
-from consensus_bench.report.common.style import PANEL
 from consensus_bench.report.study.curves import Curves, Line, PlotSpec, Points
 from consensus_bench.report.study.query import with_saturated
 from consensus_bench.report.study.ranking import Combination, conditions, lines_along, value_words

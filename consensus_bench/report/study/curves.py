@@ -21,11 +21,8 @@ from consensus_bench.experiments.metrics.intervals import (
     ratio,
 )
 from consensus_bench.experiments.metrics.weighted import WEIGHTED
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, error_bars
-from consensus_bench.report.common.formatting import display_name, filled, joined
-from consensus_bench.report.common.scenario_rows import is_size, setting_text
-from consensus_bench.report.common.style import (
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import (
     BOUND,
     DASHES,
     MARKERS,
@@ -35,6 +32,9 @@ from consensus_bench.report.common.style import (
     small_points,
     subplots,
 )
+from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, error_bars
+from consensus_bench.report.common.formatting import display_name, filled, joined
+from consensus_bench.report.common.setup.scenario_rows import is_size, setting_text
 from consensus_bench.report.study.extents import is_number
 from consensus_bench.report.study.measures import Measure
 from consensus_bench.report.study.metrics import is_trial_time, unit_of, uses_medians

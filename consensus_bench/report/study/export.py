@@ -9,12 +9,12 @@ from typing import Any, Final
 
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.metrics.intervals import Interval
+from consensus_bench.report.common.drawing.style import save_for_paper
 from consensus_bench.report.common.estimates import plus_minus
 from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.common.latex import WithMath, tabular, write_caption, write_tex
 from consensus_bench.report.common.notes import as_notes, facts
-from consensus_bench.report.common.page import Table
-from consensus_bench.report.common.style import save_for_paper
+from consensus_bench.report.common.pages.latex import WithMath, tabular, write_caption, write_tex
+from consensus_bench.report.common.pages.page import Table
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.study.curves import Curves, value_text
 from consensus_bench.tabular.writing import write_rows

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 from consensus_bench.report.answers.answer import names_of, with_verb
 from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.notes import Note, as_notes
-from consensus_bench.report.common.scenario_rows import is_size, setting_text, size_text
+from consensus_bench.report.common.setup.scenario_rows import is_size, setting_text, size_text
 
 _Point: TypeAlias = tuple[Any, ...]
 _Names: TypeAlias = tuple[str, ...]

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
-from consensus_bench.report.common.caveats import FULL_AVAILABILITY
+from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.study.metrics import unit_of
 

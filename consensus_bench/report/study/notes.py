@@ -10,12 +10,12 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.report.answers.answer import names_of, one_seed_note
 from consensus_bench.report.answers.endings import ending_sentences, stall_sentences
-from consensus_bench.report.common.caveats import coordinated_omission, omission_in
 from consensus_bench.report.common.formatting import plural
 from consensus_bench.report.common.notes import Note, condition
-from consensus_bench.report.common.presets import saturated_without, searched_with
-from consensus_bench.report.common.trials import SATURATES
-from consensus_bench.report.common.verdicts import MISSED, not_ranked, responds_early
+from consensus_bench.report.common.outcomes.caveats import coordinated_omission, omission_in
+from consensus_bench.report.common.outcomes.trials import SATURATES
+from consensus_bench.report.common.outcomes.verdicts import MISSED, not_ranked, responds_early
+from consensus_bench.report.common.setup.presets import saturated_without, searched_with
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.ranking import Combination, conditions

@@ -26,11 +26,11 @@ from consensus_bench.experiments.study.grid import follows
 from consensus_bench.experiments.study.spec import KIND
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.upgrades.folders import this_release
-from consensus_bench.report.common.caveats import FULL_AVAILABILITY, TOO_SHORT, has_outage
 from consensus_bench.report.common.estimates import mean_by_share
 from consensus_bench.report.common.formatting import display_name, joined, percent, under_each
 from consensus_bench.report.common.notes import Note
-from consensus_bench.report.common.scenario_rows import is_size
+from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, TOO_SHORT, has_outage
+from consensus_bench.report.common.setup.scenario_rows import is_size
 from consensus_bench.report.frames import Frame, Series, records
 from consensus_bench.report.study.curves import AVERAGED, Curves, Line, PlotSpec, Points, value_text
 from consensus_bench.report.study.extents import is_number

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
-from consensus_bench.report.common.caveats import too_short
+from consensus_bench.report.common.outcomes.caveats import too_short
 from consensus_bench.report.frames import Frame, Series
 
 _TIMING_SETTINGS: Final = ("duration", "warmup")

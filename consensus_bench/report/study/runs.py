@@ -19,11 +19,11 @@ from consensus_bench.experiments.study.fault_keys import fault_keys
 from consensus_bench.experiments.study.grid import Point, independent_keys
 from consensus_bench.experiments.study.shared_setup import own_manifests
 from consensus_bench.experiments.study.tasks import TOLERATED_COLUMN
-from consensus_bench.report.common.caveats import NOT_SATURATED, has_outage
 from consensus_bench.report.common.estimates import mean_by_share
-from consensus_bench.report.common.folder import Folder
+from consensus_bench.report.common.outcomes.caveats import NOT_SATURATED, has_outage
+from consensus_bench.report.common.outcomes.verdicts import notable_tolerance, weaker
+from consensus_bench.report.common.pages.folder import Folder
 from consensus_bench.report.common.released_terms import in_released_terms
-from consensus_bench.report.common.verdicts import notable_tolerance, weaker
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.samples import lost_clients
 from consensus_bench.report.study.former_trials import study_results

@@ -11,13 +11,13 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.fault_keys import fault_keys, fields_by_key, given_faults
-from consensus_bench.report.common.cluster_lines import cluster_lines, read_lines, target_lines
-from consensus_bench.report.common.conditions import machine_lines, run_lines
-from consensus_bench.report.common.election_setup import election_setup
-from consensus_bench.report.common.fault_names import fault_heading
 from consensus_bench.report.common.formatting import Places, joined, plural
 from consensus_bench.report.common.notes import condition
-from consensus_bench.report.common.roles import role_lines
+from consensus_bench.report.common.setup.cluster_lines import cluster_lines, read_lines, target_lines
+from consensus_bench.report.common.setup.conditions import machine_lines, run_lines
+from consensus_bench.report.common.setup.election_setup import election_setup
+from consensus_bench.report.common.setup.fault_names import fault_heading
+from consensus_bench.report.common.setup.roles import role_lines
 from consensus_bench.report.study.configuration import replica_lines, study_setup
 from consensus_bench.report.study.extents import Grid
 from consensus_bench.report.study.runs import StudyRuns

@@ -9,7 +9,7 @@ from consensus_bench.report.answers.bottlenecks import fault_notes, short_limits
 from consensus_bench.report.answers.throughput import batching_condition
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.notes import Note, as_notes, notes_among
-from consensus_bench.report.common.verdicts import weaker, with_tolerance
+from consensus_bench.report.common.outcomes.verdicts import weaker, with_tolerance
 from consensus_bench.report.study.bottlenecks import maxima_of
 from consensus_bench.report.study.notes import tail_notes, trial_notes
 from consensus_bench.report.study.values import AVAILABILITY, StudyValues

@@ -9,9 +9,9 @@ from statistics import fmean
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from consensus_bench.report.answers.answer import names_of
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.style import PANEL, RC, literal_text, subplots
-from consensus_bench.report.common.wrapping import wrapped
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import PANEL, RC, literal_text, subplots
+from consensus_bench.report.common.drawing.wrapping import wrapped
 from consensus_bench.report.study.curves import LABELS
 from consensus_bench.report.study.ranking import Combination, Ranking, Rankings, lines_along, value_words
 from consensus_bench.report.winners.decision import leaders_in

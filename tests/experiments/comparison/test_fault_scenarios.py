@@ -21,7 +21,7 @@ from consensus_bench.experiments.config.command_line import command_line, replay
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
-from consensus_bench.report.common.faults import effects
+from consensus_bench.report.common.outcomes.faults import effects
 from consensus_bench.report.load import load
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.kinds import Crash

@@ -10,7 +10,7 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads.ycsb import parse_ycsb
-from consensus_bench.report.common import conditions
+from consensus_bench.report.common.setup import conditions
 
 YCSB = "recordcount=1000\nrequestdistribution=zipfian\n"
 ZONES = {"sites": "Oregon:3,Ohio:3"}

@@ -7,7 +7,7 @@ import pytest
 
 import consensus_bench
 from consensus_bench.experiments.failover.stopping import with_open_tails
-from consensus_bench.report.common.impact import overview_rows
+from consensus_bench.report.common.outcomes.impact import overview_rows
 
 
 @pytest.mark.parametrize(

@@ -28,10 +28,10 @@ from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import CapacitySearch, FaultTrial, Simulation
 from consensus_bench.experiments.throughput.run import searches
-from consensus_bench.report.common.checks import general_warnings
-from consensus_bench.report.common.cluster_lines import cluster_lines
 from consensus_bench.report.common.notes import notes_among
-from consensus_bench.report.common.page import Table
+from consensus_bench.report.common.outcomes.checks import general_warnings
+from consensus_bench.report.common.pages.page import Table
+from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.memo import remembering
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.workload import Workload

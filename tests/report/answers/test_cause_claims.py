@@ -20,7 +20,7 @@ from consensus_bench.report.answers.endings import (
     unusual_endings,
 )
 from consensus_bench.report.common.formatting import under_each
-from consensus_bench.report.common.maxima import ExplainedMaximum
+from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum
 from consensus_bench.report.winners.throughput import Capacity
 
 

@@ -10,7 +10,7 @@ from text_checks import numbers
 
 import consensus_bench
 from consensus_bench.report import load
-from consensus_bench.report.common.caveats import TOO_SHORT, coordinated_omission, peak, too_short_for
+from consensus_bench.report.common.outcomes.caveats import TOO_SHORT, coordinated_omission, peak, too_short_for
 from consensus_bench.report.compare.text.scorecard import scorecard
 from consensus_bench.report.study.sections import StudyReport
 

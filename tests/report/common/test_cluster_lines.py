@@ -7,9 +7,9 @@ from rich.console import Console
 
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.checks import general_warnings, safety_line
-from consensus_bench.report.common.cluster_lines import cluster_lines
-from consensus_bench.report.common.conditions import machine_lines
+from consensus_bench.report.common.outcomes.checks import general_warnings, safety_line
+from consensus_bench.report.common.setup.cluster_lines import cluster_lines
+from consensus_bench.report.common.setup.conditions import machine_lines
 from consensus_bench.report.compare.terminal import print_summary
 from consensus_bench.report.failover.sections import print_failover
 from consensus_bench.report.study.sections import print_results

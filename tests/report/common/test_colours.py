@@ -10,10 +10,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from rich.console import Console
 
-from consensus_bench.report.common.colours import COLOURS, Looks
+from consensus_bench.report.common.drawing.colours import COLOURS, Looks
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.markdown import page_markdown
-from consensus_bench.report.common.page import Section, Table, page_html, print_table
+from consensus_bench.report.common.pages.markdown import page_markdown
+from consensus_bench.report.common.pages.page import Section, Table, page_html, print_table
 
 SHIPPED = ["multi-paxos", "raft", "epaxos", "raft-etcd", "lib-etcd-raft", "lib-raft-rs", "lib-omnipaxos"]
 NAMES = st.lists(st.sampled_from([*SHIPPED, "Raft"]) | st.text(max_size=5), unique=True, max_size=len(COLOURS))

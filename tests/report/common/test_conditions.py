@@ -9,7 +9,7 @@ import run_folder
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import make_failover
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.conditions import basics, run_lines
+from consensus_bench.report.common.setup.conditions import basics, run_lines
 from consensus_bench.report.study.configuration import changed_settings, study_setup
 
 

@@ -12,7 +12,7 @@ from rich.console import Console
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.formatting import filled
-from consensus_bench.report.common.page import Section, section_html
+from consensus_bench.report.common.pages.page import Section, section_html
 from consensus_bench.report.compare.terminal import print_summary
 
 

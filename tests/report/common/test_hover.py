@@ -13,9 +13,9 @@ from matplotlib.colors import ListedColormap
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
-from consensus_bench.report.common.hover import Annotations
-from consensus_bench.report.common.page import Section, page_html
-from consensus_bench.report.common.style import drawing, legend_above, save
+from consensus_bench.report.common.drawing.hover import Annotations
+from consensus_bench.report.common.drawing.style import drawing, legend_above, save
+from consensus_bench.report.common.pages.page import Section, page_html
 
 
 def new_axes(**labels):

@@ -3,9 +3,9 @@
 import pytest
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.fault_names import fault_heading
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.scenario_rows import fault_text, scenario_rows
+from consensus_bench.report.common.setup.fault_names import fault_heading
+from consensus_bench.report.common.setup.scenario_rows import fault_text, scenario_rows
 from consensus_bench.report.common.site_names import named_bottleneck, named_cause, named_choice
 
 CITIES = {"a": "Vienna", "at": "Graz", "3": "Paris", "office": "office"}

@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
 from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.report.common.drawing.maps import write_topology_figures
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.maps import write_topology_figures
-from consensus_bench.report.common.markdown import page_markdown
-from consensus_bench.report.common.page import Section, Table
-from consensus_bench.report.common.scenario_rows import scenario_rows
+from consensus_bench.report.common.pages.markdown import page_markdown
+from consensus_bench.report.common.pages.page import Section, Table
+from consensus_bench.report.common.setup.scenario_rows import scenario_rows
 from consensus_bench.report.load import read_table
 from consensus_bench.topology import load_topology
 

@@ -10,7 +10,7 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.manifest import manifest_of, manifest_settings
 from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.report.common.roles import leadership_lines, new_leader_tables, role_lines
+from consensus_bench.report.common.setup.roles import leadership_lines, new_leader_tables, role_lines
 
 SITES = "Virginia,Ohio,Oregon,Sydney"
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from consensus_bench.report.common.wrapping import one_line, wrapped
+from consensus_bench.report.common.drawing.wrapping import one_line, wrapped
 
 NAMES = [
     "etcd0.fra.example.net",

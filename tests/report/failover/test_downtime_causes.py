@@ -17,7 +17,7 @@ from consensus_bench.experiments.runs.limits import verdicts as limit_verdicts
 from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict
 from consensus_bench.report.answers.downtime_causes import downtime_causes, thrifty_causes
 from consensus_bench.report.answers.endings import ending_sentences, misleading_medians, stall_sentences
-from consensus_bench.report.common.downtime_phases import downtime_by_phase, phases_at
+from consensus_bench.report.common.outcomes.downtime_phases import downtime_by_phase, phases_at
 from consensus_bench.report.failover.conclusions import answers, client_timeout_cause, fault_causes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.study import verdicts

@@ -11,8 +11,8 @@ from blank_figures import skip_rendering
 from rich.console import Console
 
 import consensus_bench
-from consensus_bench.report.common.chart_data import chart_data
-from consensus_bench.report.common.trials import ended_by_timeout, usually_timed_out
+from consensus_bench.report.common.drawing.chart_data import chart_data
+from consensus_bench.report.common.outcomes.trials import ended_by_timeout, usually_timed_out
 from consensus_bench.report.failover.charts import draw_trials, trial_groups
 from consensus_bench.report.failover.conclusions import (
     answers,

@@ -24,7 +24,7 @@ from typing import Any
 import pytest
 
 import consensus_bench
-from consensus_bench.report.common.impact import FAULT_SITE, median_trial, site_groups, worst_per_trial
+from consensus_bench.report.common.outcomes.impact import FAULT_SITE, median_trial, site_groups, worst_per_trial
 from consensus_bench.report.failover.conclusions import client_timeout_cause, compared_trials, fault_answer
 from consensus_bench.report.failover.results import FailoverResults
 

@@ -9,10 +9,10 @@ import pytest
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.downtime import timeout_clauses
 from consensus_bench.report.answers.downtime_causes import downtime_causes, quorum_causes, timeout_tails
-from consensus_bench.report.common.conditions import run_lines
-from consensus_bench.report.common.downtime_phases import phases_at
 from consensus_bench.report.common.notes import notes_among
-from consensus_bench.report.common.trials import median_elections_ms, usually_timed_out, without_cut_off
+from consensus_bench.report.common.outcomes.downtime_phases import phases_at
+from consensus_bench.report.common.outcomes.trials import median_elections_ms, usually_timed_out, without_cut_off
+from consensus_bench.report.common.setup.conditions import run_lines
 from consensus_bench.report.winners.downtime import decide_downtime
 
 ELECTION = {"protocol": "raft", "detect_ms": 1200, "last_leader_ms": 1500, "elect_ms": 1600, "election_rounds": 1}

@@ -10,7 +10,7 @@ import run_folder
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.report.common.caveats import COORDINATED_OMISSION
+from consensus_bench.report.common.outcomes.caveats import COORDINATED_OMISSION
 from consensus_bench.report.study.curves import PlotSpec
 from consensus_bench.report.study.query import curves
 from consensus_bench.report.study.sections import StudyReport

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from consensus_bench.report.common.verdicts import is_left_to_chance
+from consensus_bench.report.common.outcomes.verdicts import is_left_to_chance
 from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
 
 

@@ -4,7 +4,7 @@ import pandas as pd
 import pytest
 
 from consensus_bench.report.answers.throughput import maximum_verdict
-from consensus_bench.report.common.capacities import capacities
+from consensus_bench.report.common.outcomes.capacities import capacities
 from consensus_bench.report.winners.throughput import decide_throughput
 
 

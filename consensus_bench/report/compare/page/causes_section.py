@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.report.common.page import Card, Section, Table, number
+from consensus_bench.report.common.pages.page import Card, Section, Table, number
 from consensus_bench.report.compare.plots.cause_bars import Bar, cause_bars, has_causes, shown_parts
 from consensus_bench.report.compare.text.causes import write_rate
 from consensus_bench.report.compare.text.part_names import part_names

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.page import Section, Table
+from consensus_bench.report.common.pages.page import Section, Table
 from consensus_bench.report.compare.plots.metrics import charted_series
 from consensus_bench.report.load import ComparisonFolder
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.report.common.caveats import FULL_AVAILABILITY, infinite_labels
 from consensus_bench.report.common.formatting import Places
 from consensus_bench.report.common.noisy_tails import NOISY_LEGEND
-from consensus_bench.report.common.page import MISSING, Section, Table
+from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, infinite_labels
+from consensus_bench.report.common.pages.page import MISSING, Section, Table
 from consensus_bench.report.compare.samples.noise import noisy_ranges
 from consensus_bench.report.compare.samples.stale_reads import labelled
 from consensus_bench.report.compare.samples.summary import availability_label, sites_of

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from consensus_bench.report.common.page import Section
-from consensus_bench.report.common.style import drawing, figure_inches, save
-from consensus_bench.report.common.whole_figures import WholeFigure
+from consensus_bench.report.common.drawing.style import drawing, figure_inches, save
+from consensus_bench.report.common.drawing.whole_figures import WholeFigure
+from consensus_bench.report.common.pages.page import Section
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.player.figure import operations_figure
 from consensus_bench.report.player.page import player, player_script

@@ -7,8 +7,8 @@ from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.comparison.causes import Split
 from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.common.drawing.style import mark_omitted, name_columns, released_labels
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import mark_omitted, name_columns, released_labels
 from consensus_bench.report.compare.samples.workloads import by_workload
 from consensus_bench.report.compare.text.causes import PARTS, Part, split_of
 from consensus_bench.report.compare.text.part_names import part_names

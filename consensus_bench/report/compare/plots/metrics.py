@@ -8,12 +8,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.faults import shade
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import PANEL, drawing, figure_inches, legend_above, new_figure, save
+from consensus_bench.report.common.drawing.whole_figures import WholeFigure
+from consensus_bench.report.common.drawing.wrapping import wrapped
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.style import PANEL, drawing, figure_inches, legend_above, new_figure, save
-from consensus_bench.report.common.whole_figures import WholeFigure
-from consensus_bench.report.common.wrapping import wrapped
+from consensus_bench.report.common.outcomes.faults import shade
 from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:

@@ -6,11 +6,11 @@ import math
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
-from consensus_bench.report.common.colours import Looks
-from consensus_bench.report.common.faults import FAULT, shade
+from consensus_bench.report.common.drawing.colours import Looks
+from consensus_bench.report.common.drawing.style import BOUND, figure_inches, legend_above, subplots
 from consensus_bench.report.common.formatting import Places, display_name
-from consensus_bench.report.common.page import Table, latency_cell
-from consensus_bench.report.common.style import BOUND, figure_inches, legend_above, subplots
+from consensus_bench.report.common.outcomes.faults import FAULT, shade
+from consensus_bench.report.common.pages.page import Table, latency_cell
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
 

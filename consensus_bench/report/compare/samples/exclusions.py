@@ -6,7 +6,7 @@ import math
 from collections.abc import Collection
 
 from consensus_bench.experiments.metrics.treatment import load_start_s, missed
-from consensus_bench.report.common.verdicts import injected_rows, is_left_to_chance
+from consensus_bench.report.common.outcomes.verdicts import injected_rows, is_left_to_chance
 from consensus_bench.report.compare.samples.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.samples.summary import overall
 from consensus_bench.report.compare.samples.too_fast import too_fast

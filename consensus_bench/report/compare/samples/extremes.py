@@ -9,8 +9,8 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from consensus_bench.experiments.metrics.election_spread import election_spread_ms
-from consensus_bench.report.common.caveats import peak
-from consensus_bench.report.common.groups import longest_waits_ms
+from consensus_bench.report.common.outcomes.caveats import peak
+from consensus_bench.report.common.setup.groups import longest_waits_ms
 from consensus_bench.report.compare.samples.exclusions import growing, left_out_of, left_waiting, standing_of
 from consensus_bench.report.frames import Series, split_by
 from consensus_bench.report.load import ComparisonFolder

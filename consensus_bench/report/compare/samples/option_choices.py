@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, Literal, TypeAlias
 
-from consensus_bench.report.common.capacities import capacities
+from consensus_bench.report.common.outcomes.capacities import capacities
 from consensus_bench.report.compare.samples.searches import limited_by_key
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.load import ComparisonFolder

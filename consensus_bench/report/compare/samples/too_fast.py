@@ -11,8 +11,8 @@ from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN,
 from consensus_bench.experiments.runs.limits import Measurements
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import Places
-from consensus_bench.report.common.members import membership_changes
-from consensus_bench.report.common.verdicts import responds_early
+from consensus_bench.report.common.outcomes.verdicts import responds_early
+from consensus_bench.report.common.setup.members import membership_changes
 from consensus_bench.report.compare.samples.summary import sites_of
 from consensus_bench.report.frames import records
 from consensus_bench.report.load import ComparisonFolder, load, own_floors

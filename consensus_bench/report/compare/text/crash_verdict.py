@@ -7,8 +7,8 @@ import math
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
 from consensus_bench.report.answers.answer import Answer, names_of
 from consensus_bench.report.answers.downtime import ON_THE_HOT_KEY, downtime_clauses, downtime_verdict
-from consensus_bench.report.common.groups import has_several_groups
-from consensus_bench.report.common.impact import outage_text
+from consensus_bench.report.common.outcomes.impact import outage_text
+from consensus_bench.report.common.setup.groups import has_several_groups
 from consensus_bench.report.compare.samples.recovery import (
     INTERRUPTED_WAIT,
     OWN_WORKLOAD,

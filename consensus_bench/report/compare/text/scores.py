@@ -9,7 +9,7 @@ from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAIT
 from consensus_bench.experiments.comparison.limits import FAILOVER_TAIL
 from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.metrics.weighted import WEIGHTED
-from consensus_bench.report.common.groups import has_several_groups
+from consensus_bench.report.common.setup.groups import has_several_groups
 from consensus_bench.report.compare.samples.decisions import choice_decision
 from consensus_bench.report.compare.samples.option_choices import Choice, searches_by_choice
 from consensus_bench.report.compare.samples.recovery import (

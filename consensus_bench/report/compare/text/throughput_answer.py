@@ -11,8 +11,8 @@ from consensus_bench.report.answers.bottlenecks import operation_name, short_cau
 from consensus_bench.report.answers.real_code import throughput_caveats
 from consensus_bench.report.answers.throughput import lone_leader_verdict, maximum_verdict, unless_followers_batch
 from consensus_bench.report.common.formatting import under_each
-from consensus_bench.report.common.maxima import ExplainedMaximum, explained_maxima, printed_maxima
 from consensus_bench.report.common.notes import Note, condition
+from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum, explained_maxima, printed_maxima
 from consensus_bench.report.compare.samples.decisions import (
     choice_decision,
     deciding_choice,

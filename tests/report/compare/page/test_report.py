@@ -26,9 +26,9 @@ from consensus_bench.cli.report import command
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.metrics.intervals import interval
 from consensus_bench.report import load, print_summary, write_comparison, write_report
-from consensus_bench.report.common.markdown import table_markdown
-from consensus_bench.report.common.page import Table
-from consensus_bench.report.common.settings import settings
+from consensus_bench.report.common.pages.markdown import table_markdown
+from consensus_bench.report.common.pages.page import Table
+from consensus_bench.report.common.setup.settings import settings
 from consensus_bench.report.compare.page.capacity import load_table, throughput_section
 from consensus_bench.report.compare.page.latency import latency_section
 from consensus_bench.report.compare.page.opening import opening

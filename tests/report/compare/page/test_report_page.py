@@ -10,9 +10,9 @@ import pytest
 import run_folder
 
 import consensus_bench
-from consensus_bench.report.common.limits import limit_sections
-from consensus_bench.report.common.members import member_lines
-from consensus_bench.report.common.roles import role_lines
+from consensus_bench.report.common.pages.limits import limit_sections
+from consensus_bench.report.common.setup.members import member_lines
+from consensus_bench.report.common.setup.roles import role_lines
 from consensus_bench.report.compare.page.opening import card_table, opening
 from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.plots.distributions import contended_median_ms

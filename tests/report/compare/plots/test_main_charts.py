@@ -11,8 +11,8 @@ import run_folder
 from matplotlib.figure import Figure
 
 import consensus_bench
-from consensus_bench.report.common.row_chart import ChartRow, RowGroup, Segment, draw_rows, trials_row
-from consensus_bench.report.common.write import write_page
+from consensus_bench.report.common.outcomes.row_chart import ChartRow, RowGroup, Segment, draw_rows, trials_row
+from consensus_bench.report.common.pages.write import write_page
 from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.plots.main_charts import failover_groups, latency_groups, throughput_groups

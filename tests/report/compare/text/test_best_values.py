@@ -14,8 +14,8 @@ from checking_helpers import slow_if
 from rich.console import Console
 
 from consensus_bench.report import load
-from consensus_bench.report.common.markdown import table_markdown
-from consensus_bench.report.common.page import Section, Table, print_table, section_html
+from consensus_bench.report.common.pages.markdown import table_markdown
+from consensus_bench.report.common.pages.page import Section, Table, print_table, section_html
 from consensus_bench.report.compare.text.scorecard import scorecard
 from consensus_bench.report.winners.other import highest, lowest
 

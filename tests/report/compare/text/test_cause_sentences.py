@@ -12,9 +12,9 @@ from rich.console import Console
 from consensus_bench.experiments.comparison.causes import Split
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report import load
-from consensus_bench.report.common.cluster_lines import read_lines
-from consensus_bench.report.common.conditions import conditions
-from consensus_bench.report.common.page import print_lines
+from consensus_bench.report.common.pages.page import print_lines
+from consensus_bench.report.common.setup.cluster_lines import read_lines
+from consensus_bench.report.common.setup.conditions import conditions
 from consensus_bench.report.compare.page.causes_section import causes_section
 from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.plots.cause_bars import draw_causes

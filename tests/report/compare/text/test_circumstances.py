@@ -15,9 +15,9 @@ from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import make_failover
 from consensus_bench.report import load
-from consensus_bench.report.common.caveats import COORDINATED_OMISSION
-from consensus_bench.report.common.conditions import fault_lines
-from consensus_bench.report.common.groups import spread_lines
+from consensus_bench.report.common.outcomes.caveats import COORDINATED_OMISSION
+from consensus_bench.report.common.setup.conditions import fault_lines
+from consensus_bench.report.common.setup.groups import spread_lines
 from consensus_bench.report.compare.samples.workloads import decided_workloads
 from consensus_bench.report.compare.text.circumstances import (
     late_starts_ms,

@@ -17,7 +17,7 @@ from rich.console import Console
 from consensus_bench.experiments.comparison.run import FILES
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report import load, print_summary
-from consensus_bench.report.common.conditions import conditions
+from consensus_bench.report.common.setup.conditions import conditions
 from consensus_bench.report.compare.page.opening import TIMELINES, opening
 from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.samples.decisions import latency_leaders, throughput_leaders

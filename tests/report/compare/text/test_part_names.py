@@ -5,7 +5,7 @@ import pandas as pd
 import pytest
 from matplotlib.figure import Figure
 
-from consensus_bench.report.common.chart_data import chart_data
+from consensus_bench.report.common.drawing.chart_data import chart_data
 from consensus_bench.report.compare.plots.figures import CHARTS
 from consensus_bench.report.compare.text.part_names import part_names, phase_names
 from consensus_bench.report.memo import remembering

@@ -1,0 +1,134 @@
+"""Formats the results of the safety checks for the scorecard, the terminal and the Verification section."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.experiments.runs.measure import ANSWERED, NO_ERROR
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.experiments.upgrades.folders import this_release
+from consensus_bench.report.common.formatting import display_name, plural
+from consensus_bench.report.common.notes import Note
+from consensus_bench.report.common.outcomes.caveats import local_reads_note, with_local_reads
+from consensus_bench.report.common.pages.page import MISSING, Section, Table
+from consensus_bench.report.frames import records, split_by
+from consensus_bench.report.load import ComparisonFolder
+
+VERDICTS: Final = {"violated": "VIOLATED", "not decided": "inconclusive", "holds": "passed"}
+"""The display text of each verdict, worst first."""
+
+
+def check_label(name: str) -> str:
+    """Return the display text of the property that ``checks.json`` calls ``name``."""
+    return "every operation completes" if name == ANSWERED else name
+
+
+def _count(run: ComparisonFolder, verdict: str) -> int:
+    return int(run.checks["verdict"].eq(verdict).sum()) if len(run.checks) else 0
+
+
+def safety(run: ComparisonFolder, protocol: str) -> str:
+    """Return the worst verdict of any run of ``protocol``. The liveness and no-exception checks count only if
+    violated."""
+    if not len(run.checks):
+        return MISSING
+    checks = run.checks[run.checks["protocol"] == protocol]
+    found = {*checks.loc[checks["verdict"].eq("violated") | ~checks["property"].isin((ANSWERED, NO_ERROR)), "verdict"]}
+    return next((label for verdict, label in VERDICTS.items() if verdict in found), MISSING)
+
+
+def alerts(run: ComparisonFolder) -> list[str]:
+    """Return warnings about violations and unfinished runs."""
+    return [*_violations(run.recorded), *interrupted(run.recorded)]
+
+
+def general_warnings(manifest: Manifest) -> list[str]:
+    """Return the warnings that every benchmark gives first: of violations, unfinished runs and stale reads."""
+    stale = with_local_reads(manifest, manifest.protocols)
+    return [*_violations(manifest), *interrupted(manifest), *local_reads_note(stale, manifest.protocols)]
+
+
+def _violations(manifest: Manifest) -> list[str]:
+    count = len(manifest.violations)
+    return [f"VIOLATED: {plural(count, 'check')} failed; the affected runs are excluded."] if count else []
+
+
+def interrupted(manifest: AnyManifest) -> list[str]:
+    """Return a warning if some runs did not finish."""
+    manifest = Manifest.of(manifest)
+    if manifest.complete:
+        return []
+    done = manifest.runs
+    planned = manifest.planned_runs
+    advice = "Run the same command to resume."
+    if manifest.code.version != this_release():
+        advice = f"Release {manifest.code.version} wrote them, so run scenario.toml into a new folder."
+    unit = "trials" if manifest.kind == "failover" else "runs"
+    return [Note(f"Interrupted: the results cover {done} of {planned} {unit}.", advice)]
+
+
+def tally(run: ComparisonFolder) -> str:
+    """Summarize how many checks ran and how many did not pass."""
+    counts = {"violated": _count(run, "violated"), "inconclusive": _count(run, "not decided")}
+    not_passed = [f"{count} {verdict}" for verdict, count in counts.items() if count]
+    checks = plural(len(run.checks), "check")
+    return f"{checks}, {', '.join(not_passed) or 'all passed'}" if len(run.checks) else "No run finished"
+
+
+def safety_line(manifest: Manifest) -> str:
+    """Give the safety verdict of any benchmark: that all checks passed, or how many did not."""
+    if not manifest.complete and not manifest.runs:
+        return "No run finished, so nothing was checked."
+    counts = {"VIOLATED": len(manifest.violations), "inconclusive": len(manifest.undecided)}
+    not_passed = [f"{count:,} {verdict}" for verdict, count in counts.items() if count]
+    return f"Safety checks: {', '.join(not_passed)}." if not_passed else "All safety checks passed."
+
+
+def safety_sentence(run: ComparisonFolder) -> str:
+    """Return the ``safety_line`` of a comparison or a throughput search."""
+    return safety_line(run.recorded)
+
+
+def verification(run: ComparisonFolder) -> Section:
+    """Build the Verification section, with the verdict for each property and protocol."""
+    section = Section("checks", "Verification", result=f"{tally(run)}.")
+    if not len(run.checks):
+        return section
+
+    verdicts: dict[str, dict[str, str]] = {}
+    details = []
+    worst_first = list(VERDICTS)
+    groups = split_by(run.in_order(run.checks), ["protocol", "property"])
+    for (protocol, name), group in groups.items():
+        label = check_label(name)
+        worst = min(records(group), key=lambda check: worst_first.index(check["verdict"]))
+        verdicts.setdefault(label, {})[protocol] = VERDICTS[worst["verdict"]]
+        checked = f"{int(group['checked'].sum()):,}"
+        details.append([protocol, label, str(worst["detail"]), str(len(group)), checked])
+
+    section.notes = ["Throughput searches and crash trials stop with operations in flight, so these need not complete."]
+    section.tables = [_verdict_table(run, verdicts), _detail_table(run, details)]
+    return section
+
+
+def _verdict_table(run: ComparisonFolder, verdicts: dict[str, dict[str, str]]) -> Table:
+    columns = ["property", *map(display_name, run.protocols)]
+    rows = []
+    for label, by_protocol in verdicts.items():
+        cells = [by_protocol.get(protocol, "") for protocol in run.protocols]
+        rows.append([label, *cells])
+
+    has_passed = run.checks["verdict"].eq("holds").all()
+    collapsed = "Properties" if has_passed else ""
+    return Table("", columns, rows, collapsed=collapsed)
+
+
+def _detail_table(run: ComparisonFolder, rows: list[list[str]]) -> Table:
+    columns = ["protocol", "property", "detail", "runs", "items checked"]
+    caption = (
+        "The detail describes the first run with the worst verdict. Items (commits, executions or operations) are "
+        "summed over all runs."
+    )
+    collapsed = "" if _count(run, "violated") else "What was checked"
+    data_file = "checks.json" if run.checks["verdict"].eq("holds").all() else ""
+    return Table(caption, columns, rows, texts=3, grouped=True, collapsed=collapsed, data_file=data_file)

@@ -1,0 +1,110 @@
+"""Divides outages into phases, and draws them.
+
+``trials`` has a row per trial, with the protocol, the ``downtime_ms`` of its worst site and its ``Milestones``.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from typing import Any, Final
+
+from consensus_bench.experiments.metrics.intervals import quantile
+from consensus_bench.report.common.drawing.style import name_columns
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.noisy_tails import tail_mark
+from consensus_bench.report.common.outcomes.impact import TRIALS_FOR_P95, outage_text
+from consensus_bench.report.common.outcomes.trials import measured_ms, without_idle_time
+from consensus_bench.report.frames import Frame, Series, split_by
+
+PHASES: Final = ("detection", "election", "first commit", "reaching the clients")
+BY_PHASE: Final = "Downtime by phase. An election takes longer if a split vote makes the replicas time out again."
+_ENDS: Final = ["election_start_ms", "last_leader_ms", "elect_ms", "downtime_ms"]
+_UNDIVIDED: Final = "not divided"
+_NO_MAJORITY: Final = "no majority"
+_PHASE_COLOURS: Final = ("#c9d1d8", "#E69F00", "#333333", "#CC79A7")
+_COLOURS: Final = dict(zip(PHASES, _PHASE_COLOURS, strict=True)) | {_UNDIVIDED: "#8fa6b8", _NO_MAJORITY: "#882255"}
+_NEAR: Final = 0.1
+"""The phases at a quantile are those of the trials whose downtime is within this share of it."""
+
+
+def phases_of(trials: Frame) -> Frame:
+    """Return the length of each phase in the trials whose outage an election ended. A much later one is unrelated.
+
+    The time without a quorum belongs to no phase.
+    """
+    times = without_idle_time(trials).reindex(columns=["detect_ms", *_ENDS]).astype(float)
+    start_ms = times["election_start_ms"].fillna(times["detect_ms"])  # releases up to 0.8.0 stored only the second
+    start_ms = start_ms.where(start_ms <= times["last_leader_ms"], 0)  # a transfer needs no detection
+
+    ends = times[_ENDS].assign(election_start_ms=start_ms, lost_ms=_no_quorum_ms(trials)).dropna()
+    ends = ends[ends["downtime_ms"].between(ends["last_leader_ms"] / 2, math.inf, "neither")]
+    ends = ends[_ENDS].sub(ends["lost_ms"], axis=0).clip(lower=0)
+    ends = ends.clip(upper=ends["downtime_ms"], axis=0).set_axis([*PHASES], axis=1)
+    return ends - ends.shift(axis=1, fill_value=0)
+
+
+def _no_quorum_ms(trials: Frame) -> Series:
+    return measured_ms(trials, "no_quorum_ms").fillna(0)
+
+
+def _with_quorum_ms(trials: Frame, share: float) -> float:
+    """Return the part of a quantile of the downtime in which a quorum could be reached."""
+    near = trials_near(trials, share)
+    lost_share = _no_quorum_ms(near).sum() / near["downtime_ms"].sum()
+    return float(1 - lost_share) * quantile(sorted(trials["downtime_ms"]), share)
+
+
+def trials_near(trials: Frame, share: float) -> Frame:
+    """Return those of one protocol's trials that stand for a quantile of its downtime."""
+    ms = quantile(sorted(trials["downtime_ms"]), share)
+    return trials[trials["downtime_ms"].between((1 - _NEAR) * ms, (1 + _NEAR) * ms)]
+
+
+def phases_at(trials: Frame, share: float) -> Series | None:
+    """Divide a quantile of one protocol's downtime. Returns None unless elections ended most such outages."""
+    near = trials_near(trials, share)
+    phases = phases_of(near)
+    if 2 * len(phases) <= len(near) or not phases.any(axis=None):
+        return None
+    return phases.mean() / float(phases.mean().sum()) * _with_quorum_ms(trials, share)
+
+
+def downtime_by_phase(axes: Any, trials: Frame, protocols: Sequence[str], measure: str = "downtime") -> None:
+    """Draw each protocol's median downtime as a stacked bar and, with enough trials, its p95 below it."""
+    by_protocol = split_by(trials, "protocol")
+    labels = {}
+    y = 0.0
+    for name in filter(by_protocol.__contains__, protocols):
+        own = by_protocol[name]
+        shares = {display_name(name): 0.5} | ({"p95": 0.95} if len(own) >= TRIALS_FOR_P95 else {})
+        for label, share in shares.items():
+            _draw_bar(axes, y, own, share)
+            labels[y] = label
+            y += 1
+        y += 0.5
+
+    axes.set_yticks([*labels], [*labels.values()])
+    axes.grid(axis="y", visible=False)
+    longest_s = max(axes.dataLim.x1, 0) or 1  # -inf without bars
+    axes.set(xlim=(0, 1.2 * longest_s), ylim=(max(y, 1) - 0.75, -0.75), xlabel=f"median {measure}, s")
+    name_columns(axes, x=f"median {measure}, s")
+    if "p95" in labels.values():
+        axes.set_xlabel(f"{measure}, median and p95, s")
+        name_columns(axes, x=f"{measure}, median and p95, s")
+
+
+def _draw_bar(axes: Any, y: float, trials: Frame, share: float) -> None:
+    total_ms = quantile(sorted(trials["downtime_ms"]), share)
+    left_s = 0.0
+    if 0 < total_ms < math.inf:
+        phases = phases_at(trials, share)
+        rest_ms = _with_quorum_ms(trials, share)
+        lost = [(_NO_MAJORITY, total_ms - rest_ms)] if rest_ms < total_ms else []
+        rest = [(_UNDIVIDED, rest_ms)] if phases is None else [*phases.items()]
+        for phase, ms in [*lost, *rest]:
+            right_s = left_s + ms / 1000
+            axes.hlines(y, left_s, right_s, color=_COLOURS[str(phase)], lw=11, capstyle="butt", label=phase)
+            left_s = right_s
+    label = tail_mark(trials["downtime_ms"], share) + outage_text(total_ms)
+    axes.annotate(label, (left_s, y), (4, 0), textcoords="offset points", va="center")

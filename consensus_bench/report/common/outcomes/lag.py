@@ -1,0 +1,62 @@
+"""Names the replicas that fall behind their quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from consensus_bench.report.common.formatting import Places, display_name, joined, under_each
+from consensus_bench.report.common.notes import as_notes
+from consensus_bench.report.common.outcomes.capacities import searched_rate
+from consensus_bench.report.common.outcomes.maxima import printed_maxima
+from consensus_bench.report.frames import records
+from consensus_bench.report.load import ComparisonFolder
+
+if TYPE_CHECKING:
+    from consensus_bench.report.frames import Frame
+
+
+def falling_behind(run: ComparisonFolder) -> list[str]:
+    """Return one line on the replicas that fall behind in a comparison, or else at its maximum throughput."""
+    if line := _line(run, _flagged(run.resources)):
+        return [f"{line}, so only a quorum is up to date."]
+    return [*as_notes(_behind_at_maximum(run), metric="throughput")]
+
+
+def _behind_at_maximum(run: ComparisonFolder) -> list[str]:
+    flagged = _flagged(run.lag)
+    if flagged and len(run.throughput) and "keep_up_ops" in run.capacity:
+        return _with_safe_loads(run, flagged)
+    return [f"At the maximum throughput, {_line(run, flagged)}, but a quorum keeps up."] if flagged else []
+
+
+def _with_safe_loads(run: ComparisonFolder, flagged: list[tuple[str, str]]) -> list[str]:
+    """Add the load at which all keep up. A search has none if only replicas that a fault has stopped are behind."""
+    loads = {name: each.keep_up_ops for name, each in printed_maxima(run).items() if each.keep_up_ops is not None}
+    if not loads:
+        return []
+    line = _line(run, [(protocol, site) for protocol, site in flagged if protocol in loads])
+    rates = {name: searched_rate(ops) if ops else "no load" for name, ops in loads.items()}
+    return [f"At the maximum throughput, {line}. All replicas keep up at {under_each(rates)}."]
+
+
+def _flagged(table: Frame) -> list[tuple[str, str]]:
+    """Return the protocol and site of each replica that falls behind."""
+    return [(row["protocol"], row["site"]) for row in records(table) if row.get("falls_behind") == 1]
+
+
+def _line(run: ComparisonFolder, flagged: list[tuple[str, str]]) -> str:
+    """Name the sites, grouped by the protocols under which they fall behind."""
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for site in run.recorded.sites:
+        if protocols := tuple(protocol for protocol in run.protocols if (protocol, site) in flagged):
+            groups.setdefault(protocols, []).append(site)
+    return "; ".join(
+        f"{_named(run, sites)} {'fall' if len(sites) > 1 else 'falls'} behind under "
+        f"{joined(map(display_name, protocols))}"
+        for protocols, sites in groups.items()
+    )
+
+
+def _named(run: ComparisonFolder, sites: Iterable[str]) -> str:
+    return joined(map(Places(run.recorded).city, dict.fromkeys(sites)))

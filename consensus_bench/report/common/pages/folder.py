@@ -1,0 +1,187 @@
+"""The base class of finished runs, which display their summary in a notebook or a REPL."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import cached_property
+from inspect import signature
+from io import StringIO
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.drawing.style import PANEL, RC, legend_above, literal_text, svg
+from consensus_bench.report.common.drawing.whole_figures import WholeFigure
+from consensus_bench.report.common.notes import Note, as_notes, input_note, notes_among
+from consensus_bench.report.common.pages.limits import limit_sections
+from consensus_bench.report.common.pages.live_notes import live_notes
+from consensus_bench.report.common.pages.page import WIDTH, Section, print_section, section_html
+from consensus_bench.report.memo import remembering
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+    from pandas import DataFrame
+
+Charts: TypeAlias = dict[str, Callable[[Any], object]]
+"""Functions that draw on given axes, by name. The first is the default."""
+_COMPLETED: Final = {
+    "scores", "latencies", "plot", "figure", "write_report", "folder", "manifest", "ok", "violations", "limits",
+    "protocols", "summary", "results", "by_kind", "breakdown", "load", "conflict", "capacity", "costs", "resources",
+    "timeline", "metrics", "checks", "faults", "trials", "runs", "values", "best", "deployments", "scenario",
+    "failures", "throughputs", "downtimes", "winners", "notes",
+}  # fmt: skip
+"""The members that tab completion offers."""
+
+
+class Analysis:
+    """The members that results and loaded folders share. Each is a path to its folder."""
+
+    __slots__ = ()
+
+    def _scores(self) -> DataFrame:
+        raise NotImplementedError
+
+    def _charts(self) -> Charts:
+        return {}
+
+    def drawings(self, **options: str) -> Charts:
+        """Return the function that draws each chart on given axes, by name. The options are those of ``plot``."""
+        known = signature(self._charts).parameters
+        for name in options.keys() - known.keys():
+            choices = f"; they take {' and '.join(known)}" if known else ""
+            raise ConfigError(f"{self.__fspath__()}: its charts cannot be selected by {name}{choices}")
+        return self._charts(**options)
+
+    def whole_figures(self, **_options: str) -> dict[str, WholeFigure]:
+        """Return the report's figures that are not among the ``drawings``, by name. It takes the same options."""
+        return {}
+
+    @property
+    def scores(self) -> DataFrame:
+        """A row per thing compared, and a column per measure, named with its unit. Too few samples give NaN."""
+        return self._scores()
+
+    @remembering()
+    def plot(self, name: str = "", ax: Axes | None = None, **options: str) -> Axes:
+        """Draw one chart on ``ax``, by default new axes, in the current Matplotlib style. Returns the axes.
+
+        A comparison has its report's first charts, "latency", "throughput" and "failover", as well as "distribution"
+        (the CDF), "load", "conflict" and more. It takes ``kind="read"`` or "write", and for a CDF ``site``. A failover
+        run has "failover", "timeline" and "outage", and takes ``fault``. For a study, ``name`` is a varied setting, and
+        ``y`` a column of ``scores``. Maps and diagrams keep the report's style, and take no ``ax``. An unknown name
+        lists the known ones.
+        """
+        import matplotlib.pyplot as plt
+
+        charts = self.drawings(**options)
+        if (name := name or next(iter(charts), "")) not in charts:
+            return self._plot_whole(name, ax, options)
+        with literal_text():
+            axes = ax or plt.subplots(layout="constrained")[1]
+            charts[name](axes)
+            if axes.get_legend_handles_labels()[0]:
+                axes.legend()
+        return axes
+
+    def _plot_whole(self, name: str, ax: Axes | None, options: dict[str, str]) -> Axes:
+        import matplotlib.pyplot as plt
+
+        whole = self.whole_figures(**options)
+        if name not in whole:
+            known = ", ".join([*self.drawings(**options), *whole]) or "none"
+            raise ConfigError(f"{self.__fspath__()}: has no chart '{name}'; it has {known}")
+        if ax:
+            raise ConfigError(f"'{name}' needs a figure of its own; omit ax")
+        with literal_text(RC):
+            figure = whole[name].draw()
+        return plt.figure(FigureClass=cast("Any", lambda **_: figure)).axes[0]  # so that pyplot shows it
+
+    def __fspath__(self) -> str:
+        return str(self.folder)  # type: ignore[attr-defined]  # a field or an attribute of the subclass
+
+    def __dir__(self) -> list[str]:
+        return [name for name in super().__dir__() if name in _COMPLETED or name.startswith("_")]
+
+
+class Folder(Analysis):
+    """A finished run. ``manifest`` is its parsed ``manifest.json``, with the settings and the outcome."""
+
+    def __init__(self, folder: Path, manifest: dict[str, Any]) -> None:
+        self.folder = folder
+        self.manifest = manifest
+
+    @cached_property
+    def recorded(self) -> Manifest:
+        """The manifest as typed values."""
+        return Manifest.of(self.manifest)
+
+    @property
+    def winners(self) -> list[dict[str, Any]]:
+        """Each verdict as data, as in ``--json``. It is empty if the command ranks no protocols."""
+        return []
+
+    @property
+    @remembering()
+    def notes(self) -> list[Note]:
+        """The conditions, warnings and caveats, each with its ``kind``, ``fact`` and ``advice``."""
+        found = [
+            *map(input_note, self.recorded.warnings),
+            *notes_among(self.setup_lines()),
+            *as_notes(self.summary_section().warnings),
+            *self._metric_notes(),
+            *live_notes(self.recorded),
+        ]
+        return [*{(note, note.metric, note.fault): note for note in found}.values()]
+
+    def setup_lines(self) -> list[str]:
+        """State what was simulated."""
+        return []
+
+    def _metric_notes(self) -> list[Note]:
+        """Return the notes that stand beside a verdict, and so are not among the summary's warnings."""
+        return []
+
+    def _displayed(self) -> Section:
+        """Return the summary, with the warnings that a terminal and a report show before or after it."""
+        section = self.summary_section()
+        on_inputs = [f"Warning: {warning}." for warning in self.recorded.warnings]
+        section.warnings = [*on_inputs, *section.warnings, *live_notes(self.recorded)]
+        return section
+
+    def summary_section(self) -> Section:
+        """Build the first section of the report, which summarizes the results."""
+        raise NotImplementedError
+
+    def pictures(self) -> dict[str, str]:
+        """Return the SVG of the default chart, by its name."""
+        from matplotlib.figure import Figure
+
+        for name, draw in self._charts().items():
+            with literal_text(RC | PANEL):
+                figure = Figure(layout="constrained")
+                draw(figure.subplots())
+                legend_above(figure)
+                return {name: svg(figure)}
+        return {}
+
+    def __repr__(self) -> str:
+        from rich.console import Console
+
+        title = f"{type(self).__name__} in {self.folder}:"
+        section = self._displayed()
+        out = StringIO()
+        limits = limit_sections(self.recorded)
+        if not (section.headline or section.warnings or limits):
+            return f"{title} {section.text[0]}"
+        for each in (*limits, section):
+            print_section(each, Console(file=out, width=WIDTH, force_jupyter=False, color_system=None))
+        return f"{title}\n{out.getvalue().rstrip()}"
+
+    def _repr_html_(self) -> str:
+        limits = "".join(section_html(section, {}) for section in limit_sections(self.recorded))
+        section = self._displayed()
+        pictures = self.pictures()
+        section.result, *section.text = section.text or [""]
+        section.figures = [(name, "") for name in pictures]
+        return limits + section_html(section, pictures)

@@ -1,0 +1,46 @@
+"""The section that lists each ``--limit`` with its verdict."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+
+from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.pages.page import MISSING, Section, Table
+
+
+def limit_sections(manifest: AnyManifest) -> list[Section]:
+    """Return the section, or no section if the run had no limits."""
+    manifest = Manifest.of(manifest)
+    if not manifest.limits:
+        return []
+    cities = {site: Places(manifest).city(site) for site in manifest.client_sites}
+    rows = [_row(limit, cities) for limit in manifest.limits]
+    verdicts = Counter(limit.verdict for limit in manifest.limits)
+    counts = ", ".join(f"{count} {verdict}" for verdict, count in sorted(verdicts.items()))
+    table = Table(f"Limits: {counts}.", ["verdict", "limit", "value", "worst at"], rows, texts=4)
+    return [Section("limits", "Limits", headline=[table])]
+
+
+def _row(limit: LimitVerdict, cities: Mapping[str, str]) -> list[str]:
+    verdict = "EXCEEDED" if limit.verdict == "exceeded" else limit.verdict
+    relation = "≤" if limit.bound == "maximum" else "≥"
+    if isinstance(limit.value, float):
+        value = f"{_rounded(limit.value, limit.limit):,.9g} {limit.unit}".strip()
+    else:
+        value = limit.value or MISSING
+    where = ", ".join(filter(None, (display_name(limit.protocol), cities.get(limit.where, limit.where))))
+    if limit.reason:
+        where += f" ({limit.reason})"
+    return [verdict, f"{limit.measure} {relation} {limit.limit:,.6g}", value, where]
+
+
+def _rounded(value: float, limit: float) -> float:
+    """Round to three digits, or to as many more as keep the value on its side of the limit."""
+    for digits in range(3, 9):
+        shown = float(f"{value:.{digits}g}")
+        if (shown < limit, shown > limit) == (value < limit, value > limit):
+            return shown
+    return value

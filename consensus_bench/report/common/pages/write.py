@@ -1,0 +1,102 @@
+"""Writes a report page as HTML and Markdown."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import chain
+from pathlib import Path
+from typing import Protocol
+
+import msgspec
+
+from consensus_bench.contract.output import REPORT, check_output, writing
+from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.upgrades.folders import this_release
+from consensus_bench.report.common.pages.folder import Folder
+from consensus_bench.report.common.pages.limits import limit_sections
+from consensus_bench.report.common.pages.markdown import page_markdown
+from consensus_bench.report.common.pages.origin import UNKNOWN_ORIGIN, Origin
+from consensus_bench.report.common.pages.page import Card, Section, page_html
+
+
+class _FinishedRun(Protocol):
+    """A run folder and its parsed manifest."""
+
+    folder: Path
+
+    @property
+    def recorded(self) -> Manifest: ...
+
+
+def write_run_report(
+    run: _FinishedRun,
+    title: str,
+    parts: list[Section],
+    draw: Callable[[Path], dict[str, str]] = lambda _stage: {},
+    out: Path | None = None,
+) -> Path:
+    """Write a report that opens with the run's warnings and limits, and return the path of its HTML file.
+
+    ``draw`` saves the figures below the staging folder that it receives, and returns their SVG by name. ``out``
+    receives the report instead of the run's folder.
+    """
+    folder = out or run.folder
+    check_output(folder, *REPORT)
+    with phase("writing the report"), writing(folder, obsolete=_report_files(folder)) as stage:
+        sections = [*_warning_sections(run.recorded), *limit_sections(run.recorded), *parts]
+        write_page(stage, title, sections, draw(stage), _origin(run.recorded))
+    return folder / "report.html"
+
+
+def remove_report(folder: Path) -> None:
+    """Delete the report in ``folder`` and its figures. Files that the user wrote or edited stay."""
+    if not (folder / "report.html").exists():
+        return
+    with writing(folder, obsolete=_report_files(folder)):
+        pass
+    with suppress(OSError):  # it holds other files
+        (folder / "figures").rmdir()
+
+
+def _report_files(folder: Path) -> list[str]:
+    return [*REPORT, *(f"figures/{path.name}" for path in folder.glob("figures/*"))]
+
+
+def _origin(recorded: Manifest) -> Origin:
+    if not recorded.command:  # the folder of a plan has no manifest
+        return Origin.of_command("report", label="Written by")
+    if recorded.code.version == this_release():
+        return Origin(recorded.command)
+    return Origin(recorded.command, "Made by", recorded.code.version)  # its defaults and results may have changed
+
+
+def _warning_sections(recorded: Manifest) -> list[Section]:
+    warnings = [f"Warning: {sentence}." for sentence in recorded.warnings]
+    return [Section("ignored", "Warnings", warnings=warnings)] if warnings else []
+
+
+def write_summary(run: Folder, out: Path | None = None) -> Path:
+    """Write a report that consists of the run's summary."""
+    section = run.summary_section()
+    return write_run_report(run, section.title, [msgspec.structs.replace(section, title="Summary")], out=out)
+
+
+def write_page(
+    folder: Path, title: str, parts: list[Section], drawn: dict[str, str], origin: Origin = UNKNOWN_ORIGIN
+) -> Path:
+    """Write ``report.html`` and ``report.md``, and return the former's path. ``drawn`` maps figure names to SVG."""
+    for part in chain(*(section.with_subsections for section in parts)):
+        part.figures = [(name, caption) for name, caption in part.figures if name in drawn]
+        part.cards = [_with_drawn_figures(card, drawn) for card in part.cards]
+        part.stills = [(name, caption) for name, caption in part.stills if name in drawn]
+    html = folder / "report.html"
+    html.write_text(page_html(title, parts, drawn, origin), encoding="utf-8")
+    (folder / "report.md").write_text(page_markdown(title, parts, origin), encoding="utf-8")
+    return html
+
+
+def _with_drawn_figures(card: Card, drawn: dict[str, str]) -> Card:
+    beside = tuple((name, caption) for name, caption in card.beside if name in drawn)
+    return msgspec.structs.replace(card, figure=card.figure if card.figure in drawn else "", beside=beside)

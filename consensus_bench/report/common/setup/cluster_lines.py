@@ -1,0 +1,82 @@
+"""The lines of a setup that describe the cluster, and the one that states a latency target."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.contract.options import option_value
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.formatting import under_each
+from consensus_bench.report.common.notes import condition
+from consensus_bench.report.common.setup.conditions import machine_lines
+from consensus_bench.report.common.setup.groups import has_several_groups, spread_lines
+from consensus_bench.report.common.setup.members import CHANGE_MEMBERS
+from consensus_bench.report.common.setup.roles import role_lines
+
+_READ_MODES: Final = {
+    "log": "through the log",
+    "index": "by ReadIndex",
+    "lease": "by lease",
+    "quorum": "from a quorum",
+    "local": "from the nearest replica",
+}
+
+
+def cluster_lines(manifest: Manifest) -> list[str]:
+    """Describe the cluster in the same words for every benchmark. These lines follow the ``run_lines``."""
+    parts = (machine_lines, role_lines, voter_lines, _quorum_lines, spread_lines, read_lines)
+    return [line for lines_of in parts for line in lines_of(manifest)]
+
+
+def _quorum_lines(manifest: Manifest) -> list[str]:
+    """All protocols share the leader that is best for a majority, which a flexible quorum need not favour."""
+    voters = len(manifest.sites) - len(manifest.sites_with("learners"))
+    sizes = {manifest.options_of(name).get("phase2_quorum") for name in manifest.protocols}
+    is_free = manifest.settings.get("leader") == "best" and not manifest.sites_with("preferred_leaders")
+    if manifest.sites and is_free and sizes - {None, 0, voters // 2 + 1}:
+        return [condition("The leader was chosen for a majority quorum.", "Another --leader may be faster.")]
+    return []
+
+
+def voter_lines(manifest: Manifest) -> list[str]:
+    """Point out an even number of voters, which is usually a list of the users' regions."""
+    voters = len(manifest.sites)
+    learners = manifest.roles.get("learners")
+    if learners and any(name not in learners.missing for name in manifest.protocols):  # the others run a voter there
+        voters -= len(learners.sites)
+    has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
+    if not manifest.sites or voters % 2 or has_change or has_several_groups(manifest):
+        return []
+    fact = f"{voters} voters tolerate no more failures than {voters - 1}."
+    return [condition(fact, "put user regions in --client-sites.")]
+
+
+def read_lines(manifest: Manifest) -> list[str]:
+    """Name each protocol's read mode, if the workload has reads. Without that option, a read is like any command."""
+    if not manifest.workload.reads:
+        return []
+    modes = {}
+    for protocol in manifest.protocols:
+        options = manifest.options_of(protocol)
+        if "reads" not in options and manifest.live:  # a real system has its own way
+            return []
+        mode = option_value(options, "reads", "log")
+        modes[protocol] = _READ_MODES.get(mode, f"by {mode}")
+
+    distinct = set(modes.values())
+    text = distinct.pop() if len(distinct) == 1 else under_each(modes)
+    has_default = any(_logs_by_default(manifest, protocol) for protocol in manifest.protocols)
+    could_be_faster = has_default and _READ_MODES["local"] not in modes.values()
+    return [condition(f"Reads: {text}.", "For the fastest modes, add --read-by best." if could_be_faster else "")]
+
+
+def target_lines(manifest: Manifest) -> list[str]:
+    """State the latency target of a throughput search, if it has one."""
+    limits = [f"{name} ≤ {ms:g}" for name, ms in manifest.scenario.slo.items()]
+    return [f"Target: {', '.join(limits)}."] if limits else []
+
+
+def _logs_by_default(manifest: Manifest, protocol: str) -> bool:
+    given = manifest.settings.get("options", {})
+    is_chosen = any("reads" in given.get(label, {}) for label in (protocol, "*"))
+    return manifest.options_of(protocol).get("reads") == "log" and not is_chosen

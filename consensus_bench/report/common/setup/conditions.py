@@ -1,0 +1,328 @@
+"""States the setup of a run: its sites, its load, its faults, and the settings that differ from the defaults."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from pathlib import PurePath
+from typing import Any, Final
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.options import option_value
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.failover.trial import fault_name
+from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
+from consensus_bench.report.common.formatting import Places, display_name, joined, plural
+from consensus_bench.report.common.notes import as_notes
+from consensus_bench.report.common.setup.scenario_rows import fault_text
+from consensus_bench.report.common.site_names import Named
+from consensus_bench.simulation.faults.kinds import InstantaneousFault
+from consensus_bench.simulation.faults.nemesis import SAFE
+from consensus_bench.simulation.faults.parsing import parse_fault
+from consensus_bench.simulation.profiles import find_profile, profile_names
+
+FAULT_SETTINGS: Final = ("faults", "restart_after", "background", "nemesis", "processes")
+"""The settings that ``fault_lines`` states."""
+_MAX_LISTED: Final = 7
+_SEVERITIES: Final = ("rate", "factor", "delay")
+"""The first of these parameters that has an effect by default says how severe a fault is."""
+_OTHER_SETTINGS: Final = ("route", "jitter", "client_timeout_ms", "local_rtt_ms", "zone_rtt_ms", "min_distance_km")
+
+
+def run_lines(manifest: Manifest, *, load: str = "", has_faults: bool = False) -> list[str]:
+    """State what a comparison, a throughput search or failover trials ran: the sites, the load and any faults.
+
+    In the ``manifest`` of a study, what varies is missing or NaN. A study may name its kind of ``load``, and say that
+    it ``has_faults``.
+    """
+    sites = "; ".join(_sites(manifest, opening=""))
+    timeouts = election_timeouts(manifest) if has_faults or _may_time_out(manifest) else ""
+    load = ", ".join(filter(None, [*_operations(manifest, load), timeouts]))
+    has_faults = has_faults or _is_disturbed(manifest)
+    changes = [*_workload(manifest, _defaults(manifest), after_basics=True)]
+    changes += _overrides(manifest, bool(timeouts), stated=["client_timeout_ms"] if has_faults else [])
+
+    settings = dict(manifest.settings)
+    if _durations(manifest):
+        settings.pop("restart_after", None)
+    if manifest.kind == Failover.command:  # each fault has its own trials, and heads their results
+        settings.pop("faults", None)
+    return [
+        f"{'Measured' if manifest.live else 'Simulated'}{sites and ': '}{sites}.",
+        f"{'; '.join([load, *changes])}.",
+        *fault_lines(settings, Places(manifest).city),
+        *_fault_conditions(manifest, has_faults),
+    ]
+
+
+def machine_lines(manifest: Manifest) -> list[str]:
+    """Name the simulated machines and the latency matrix in one line. What a study varies has no name."""
+    sentences = []
+    if manifest.profile.name and not manifest.live:
+        sentences.append(f"Machines (one core): {_hardware(manifest)}.")
+    if manifest.topology.name:
+        sentences.append(f"Latency matrix: {manifest.topology.name}.")
+    return [" ".join(sentences)] if sentences else []
+
+
+def _fault_conditions(manifest: Manifest, has_faults: bool) -> list[str]:
+    """State the settings without which a downtime cannot be understood, so that every caption has them."""
+    sentences = _durations(manifest)
+    if has_faults and "client_timeout_ms" in manifest.settings:
+        sentences.append(f"The client timeout is {manifest.settings['client_timeout_ms'] / 1000:g} s.")
+    if manifest.has_leader and manifest.settings.get("leader") == "none":
+        sentences.append("Chance picks the first leader.")
+    metric = "latency" if has_faults and manifest.crash else ""  # crash trials have their own fault and timeout
+    return [*as_notes([" ".join(sentences)], "condition", metric)]
+
+
+def _durations(manifest: Manifest) -> list[str]:
+    try:
+        faults = [*map(parse_fault, manifest.settings.get("faults", ()))]
+    except ConfigError:  # a kind or parameter of another release
+        return []
+    lasting = [fault for fault in faults if not isinstance(fault, InstantaneousFault)]
+    spans = [f"for {fault.duration}" if fault.duration else "to the end of the run" for fault in lasting]
+    if len({*spans}) == 1 and lasting == faults:
+        return [f"{'The' if len(faults) == 1 else 'Each'} fault lasts {spans[0]}."]
+
+    named = Places(manifest).city
+    each = [f"{named(fault_name(fault))} {span}" for fault, span in zip(lasting, spans, strict=True)]
+    return [f"Durations: {_first_few(each)}."] if each else []
+
+
+def fault_lines(settings: Mapping[str, Any], with_cities: Callable[[str], str] = str) -> list[str]:
+    """State all that disturbs the runs with these ``settings``, in one line, or in none if nothing does."""
+    sentences = []
+    for key, title in (("faults", "Faults"), ("background", "Background faults")):
+        if settings.get(key):
+            sentences.append(f"{title}: {_faults(settings[key], with_cities)}.")
+    if settings.get("restart_after"):
+        sentences.append(f"Restart or repair after {settings['restart_after']:g} s.")
+    if settings.get("nemesis") is not None:
+        sentences.append(f"Random faults: {_nemesis(settings['nemesis'])}.")
+    if settings.get("processes"):
+        sentences.append(f"User processes: {', '.join(PurePath(spec).name for spec in settings['processes'])}.")
+    return [" ".join(sentences)] if sentences else []
+
+
+def _faults(faults: Sequence[Any], named: Named) -> str:
+    """List faults as ``--fault`` takes them, or count them by kind if they are many. A study may have them as text."""
+    if len(faults) <= _MAX_LISTED or not all(isinstance(fault, Mapping) for fault in faults):
+        return "; ".join(_with_severity(fault, named) for fault in faults)
+    return ", ".join(f"{count} × {kind}" for kind, count in Counter(fault["kind"] for fault in faults).items())
+
+
+def _with_severity(fault: Any, named: Named) -> str:
+    """Format a fault with its rate, factor or delay, even if that is the default."""
+    try:
+        parsed = parse_fault(fault)
+    except ConfigError:  # a kind or parameter of another release
+        return fault_text(fault)
+
+    usual = type(parsed)()
+    severity = next((name for name in _SEVERITIES if getattr(usual, name, None) not in (None, 1)), "")
+    if not severity or getattr(parsed, severity) != getattr(usual, severity):
+        return fault_text(fault, named)
+    return f"{fault_text(fault, named)},{_assignment(severity, getattr(usual, severity)).replace(' ', '')}"
+
+
+def _nemesis(table: Any) -> str:
+    if not isinstance(table, Mapping):
+        return str(table)
+    kinds = table.get("kinds") or SAFE
+    named = f"drawn from the {len(SAFE)} safe kinds" if {*kinds} == {*SAFE} else ", ".join(kinds)
+    return "; ".join([named, *(_assignment(key, value) for key, value in table.items() if key != "kinds")])
+
+
+def _may_time_out(manifest: Manifest) -> bool:
+    """Whether the election timeout can be expected to affect a result."""
+    settings = manifest.settings
+    may_stall = isinstance(settings.get("profile"), Mapping) and "fsync_percentiles_ms" in settings["profile"]
+    return _has_scorecard(manifest) or may_stall or _is_disturbed(manifest) or settings.get("leader") == "none"
+
+
+def _is_disturbed(manifest: Manifest) -> bool:
+    return manifest.kind == Failover.command or bool(fault_lines(manifest.settings))
+
+
+def _has_scorecard(manifest: Manifest) -> bool:
+    """Whether a comparison has its throughput searches and crash trials."""
+    return manifest.kind == Scenario.command and manifest.scenario.load_rates == "auto"
+
+
+def _operations(manifest: Manifest, load: str) -> Iterator[str]:
+    workload = manifest.workload
+    if load:
+        yield load
+    elif manifest.kind == "throughput":
+        yield "Open loop at increasing loads"
+    elif workload.keys == "trace":
+        yield "A replayed trace"
+    else:
+        yield f"Open loop at {_load(workload)}" if workload.rate else _load(workload)
+    if workload.size and workload.keys != "trace":
+        yield f"{workload.size:,}-byte {'values' if workload.reads else 'writes'}"
+
+
+def basics(manifest: Manifest) -> str:
+    """Retired: use ``run_lines``. Give the size of the values, the load and the election timeout."""
+    workload = manifest.workload
+    is_trace = manifest.workload.keys == "trace"
+    size = f"{workload.size:,}-byte values" if workload.size and not is_trace else ""
+    parts = [size, "a replayed trace" if is_trace else _load(workload), election_timeouts(manifest)]
+    return f"{'Measured' if manifest.live else 'Simulated'}: {', '.join(filter(None, parts))}."
+
+
+def election_timeouts(manifest: Manifest) -> str:
+    """Name the distinct election timeouts, or return "" if the folder records none."""
+    ranges: set[tuple[float, float]] = set()
+    for options in manifest.options.values():
+        limits = option_value(options, "replica_timeouts_ms", ()) or options.get("election_timeout_ms", ())
+        ranges.update(zip(limits[::2], limits[1::2], strict=True))
+    spans = [f"{low / 1000:g} to {high / 1000:g} s" for low, high in sorted(ranges)]
+    return f"election timeout {joined(spans, 'or')}" if spans else ""
+
+
+def conditions(manifest: Manifest, *, after_basics: bool = False) -> str:
+    """Return a caption for a table: the sites, the kinds of faults, and only the settings that are not defaults."""
+    is_failover = manifest.kind == Failover.command  # the results name its own faults
+    parts = [*_sites(manifest, "Replicas in "), *_workload(manifest, _defaults(manifest), after_basics)]
+    faults = manifest.settings.get("background", ()) if is_failover else manifest.scenario.faults
+    kinds = [*dict.fromkeys(fault["kind"] for fault in faults), *(["random"] if "nemesis" in manifest.settings else [])]
+    if kinds:
+        parts.append(f"{'background faults' if is_failover else 'faults'}: {', '.join(kinds)}")
+    if _hardware(manifest) != _defaults(manifest).profile:
+        parts.append(f"hardware {_hardware(manifest)}")
+    return "; ".join([*parts, *_overrides(manifest)])
+
+
+def _defaults(manifest: Manifest) -> Scenario:
+    return Failover() if manifest.kind == Failover.command else Scenario()
+
+
+def _overrides(manifest: Manifest, after_timeouts: bool = False, stated: Sequence[str] = ()) -> Iterator[str]:
+    default = _defaults(manifest)
+    settings = {key: value for key, value in manifest.settings.items() if key not in stated}
+    overridden = [*_options(manifest, after_timeouts), *_other_settings(settings, default)]
+    if overridden:
+        yield _first_few(overridden)
+
+
+def _sites(manifest: Manifest, opening: str) -> Iterator[str]:
+    city = Places(manifest).city
+    roles = _leader_roles(manifest)
+    if len(manifest.sites) > _MAX_LISTED:
+        yield opening + plural(len(manifest.sites), "site")
+        for role in dict.fromkeys(roles.values()):
+            cities = [city(site) for site in roles if roles[site] == role]
+            yield f"{role} in {joined(cities)}"
+    elif manifest.sites:
+        named = (f"{city(site)} ({roles[site]})" if site in roles else city(site) for site in manifest.sites)
+        yield opening + joined(named)
+    yield from _client_sites(manifest)
+
+
+def _leader_roles(manifest: Manifest) -> dict[str, str]:
+    """Return what to call each site that leads, such as "leader" or "leader of Raft"."""
+    roles = {site: "leader" for site in manifest.leaders.values() if site}
+    if len(roles) > 1:
+        for site in roles:
+            protocols = [display_name(name) for name, leader in manifest.leaders.items() if leader == site]
+            roles[site] += f" of {joined(protocols)}"
+    return roles
+
+
+def _client_sites(manifest: Manifest) -> Iterator[str]:
+    city = Places(manifest).city
+    clients = manifest.client_sites
+    if set(clients) != set(manifest.sites):
+        where = joined(map(city, clients)) if len(clients) <= _MAX_LISTED else plural(len(clients), "site")
+        yield f"clients in {where}"
+
+    shares = manifest.shares or {}
+    weights = {city(site): shares.get(site, 1.0) for site in clients}
+    if len(set(weights.values())) > 1:
+        assignments = [f"{name}={weight:.3g}" for name, weight in weights.items()]
+        has_search = manifest.kind == "throughput" or _has_scorecard(manifest)
+        scope = " for latency, but equal loads" if has_search else ""
+        yield f"weights {_first_few(assignments)}{scope}"
+    for site, other in manifest.settings.get("reroute", {}).items():
+        yield f"{city(site)} retries at {city(other)}"
+
+
+def _workload(manifest: Manifest, default: Scenario, after_basics: bool) -> Iterator[str]:
+    workload = manifest.workload
+    has_other_load = workload.rate or workload.think_ms or workload.clients != default.workload.clients
+    if manifest.kind != "throughput" and not after_basics and (has_other_load or workload.keys == "trace"):
+        yield "a replayed trace" if workload.keys == "trace" else _load(workload)
+    if workload.keys != "conflict":
+        yield f"workload {workload.name}"
+    elif workload.conflict != default.workload.conflict:
+        yield f"{workload.conflict:g} % on the hot key"
+    if workload.keys in ("uniform", "zipf", "scrambled", "latest", "hotspot") and workload.records:
+        yield plural(workload.records, "key")
+    if workload.keys in ("zipf", "scrambled", "latest") and workload.zipf_constant > 0:
+        yield f"Zipfian constant {workload.zipf_constant:g}"
+    if workload.locality is not None:
+        yield f"{workload.locality:g} % locality"
+    if workload.reads > 0:
+        yield f"{100 * workload.reads:.4g} % reads"
+    if workload.size and workload.size != default.workload.size and (workload.keys == "trace" or not after_basics):
+        yield f"values of {workload.size:,} bytes"
+
+
+def _load(workload: RecordedWorkload) -> str:
+    if workload.rate:
+        return f"{workload.rate:,g} ops/s"
+    clients = f"{plural(workload.clients, 'client')} per site"
+    return f"{clients} with a think time of {workload.think_ms:g} ms" if workload.think_ms else clients
+
+
+def _hardware(manifest: Manifest) -> str:
+    """Name the profile and, for a shipped one, what was changed. The settings have a table only in that case."""
+    profile = manifest.profile
+    given = manifest.settings.get("profile")
+    if not isinstance(given, Mapping) or profile.name not in profile_names():
+        return profile.name
+    stock = find_profile(profile.name)
+    changes = [_assignment(key, cost) for key, cost in profile.costs.items() if cost != getattr(stock, key, cost)]
+    if "fsync_percentiles_ms" in given:
+        changes.append("measured fsync times")
+    if sites := given.get("sites"):
+        changes.append(f"other values in {joined(map(Places(manifest).city, sites))}")
+    return f"{profile.name} with {_first_few(changes)}" if changes else profile.name
+
+
+def _options(manifest: Manifest, after_timeouts: bool) -> list[str]:
+    """List the options that the user set. One that is the same wherever it exists gets no label."""
+    given: Mapping[str, Mapping[str, Any]] = manifest.settings.get("options", {})
+    found = []
+    for label, options in given.items():
+        for name, value in options.items():
+            owners = [each for each in manifest.protocols if name in manifest.options_of(each)]
+            is_common = label == "*" or all(given.get(each, {}).get(name) == value for each in owners)
+            if after_timeouts and is_common and name == "election_timeout_ms":
+                continue
+            found.append(_assignment(name if is_common else f"{label}.{name}", value))
+    return list(dict.fromkeys(found))
+
+
+def _other_settings(settings: Mapping[str, Any], default: Scenario) -> list[str]:
+    changed = (key for key in _OTHER_SETTINGS if key in settings and settings[key] != getattr(default, key, 0))
+    return [_assignment(key, settings[key]) for key in changed]
+
+
+def _assignment(name: str, value: object) -> str:
+    if isinstance(value, float):
+        return f"{name}={value:g}"
+    if isinstance(value, list) and value and all(isinstance(each, float) for each in value):
+        return f"{name}=[{','.join(f'{each:g}' for each in value)}]"
+    return f"{name}={value if isinstance(value, str) else json.dumps(value, separators=(',', ':'))}"
+
+
+def _first_few(items: Sequence[str]) -> str:
+    more = len(items) - _MAX_LISTED
+    return ", ".join(items[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")

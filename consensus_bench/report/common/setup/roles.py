@@ -1,0 +1,198 @@
+"""States which replicas had a role, which protocols lack it, and which replicas led."""
+
+from __future__ import annotations
+
+import math
+from typing import Final, NamedTuple
+
+from consensus_bench.contract.quorums import replicas_in
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.report.common.formatting import Places, display_name, joined
+from consensus_bench.report.common.outcomes.impact import LOST_CLIENTS, after_fault, mean_over_sites
+from consensus_bench.report.common.pages.page import MISSING, Table
+from consensus_bench.report.common.setup.groups import has_several_groups, tolerance_lines, with_several_groups
+from consensus_bench.report.common.setup.members import CHANGE_MEMBERS
+from consensus_bench.report.common.site_names import named_choice
+from consensus_bench.report.frames import Frame, split_by
+
+
+class _Wording(NamedTuple):
+    one: str
+    several: str
+    without_leader: str
+    """Why a leaderless protocol lacks the role."""
+    instead: str
+    """What a protocol without the role does."""
+
+
+_ROLES: Final = {
+    "witnesses": _Wording(
+        "Witness",
+        "Witnesses",
+        "it has no leader",
+        "it runs a full replica there, which no client contacts",
+    ),
+    "learners": _Wording(
+        "Learner",
+        "Learners",
+        "a replica that serves clients also votes on their commands",
+        "it runs a voter there, which counts in its quorums",
+    ),
+    "preferred_leaders": _Wording(
+        "Preferred leader", "Preferred leaders", "it has no leader", "its leader stays wherever it is elected"
+    ),
+}
+_REASONS: Final = {
+    "hosted": "its host does not offer this role",
+    "no option": "it has no option {role}",
+    "not set": "its option {role} is not set",
+}
+_MIN_SHARE: Final = 0.005
+
+
+def role_lines(manifest: AnyManifest) -> list[str]:
+    """Return a paragraph per role: its sites, and why it is n/a for some protocols and what they ran instead.
+
+    A further one says if groups of different sizes tolerate different failures, and one whose clients count replies.
+    """
+    manifest = Manifest.of(manifest)
+    lines = tolerance_lines(manifest)
+    places = Places(manifest)
+
+    for role, assignment in manifest.roles.items():
+        if role == "learners" and not assignment.missing and _only_wait_to_join(manifest):
+            continue
+        sites = [places.city(site) for site in assignment.sites]
+        title = _ROLES[role].one if len(sites) == 1 else _ROLES[role].several
+        sentences = [f"{title}: {_where(role, sites)}."]
+        sentences += [_why_missing(manifest, role, label, reason) for label, reason in assignment.missing.items()]
+        lines.append(" ".join(sentences))
+
+    if manifest.counts_replies:
+        names = joined(map(display_name, manifest.counts_replies))
+        commit = "; commit latency is their time to the response" if manifest.kind == "compare" else ""
+        lines.append(f"The clients of {names} send to every replica and count the replies{commit}.")
+    return lines
+
+
+def _why_missing(manifest: Manifest, role: str, label: str, reason: str) -> str:
+    """Say why the protocol ``label`` lacks the role, and what it does instead."""
+    wording = _ROLES[role]
+    why = wording.without_leader if reason == "leaderless" else _REASONS[reason].format(role=role)
+
+    if role == "witnesses" and label in manifest.counts_replies:
+        instead = "; it runs a full replica there"
+    elif role == "preferred_leaders" and reason == "leaderless":
+        instead = ""
+    else:
+        instead = f"; {wording.instead}"
+    return f"{display_name(label)}: {MISSING}, because {why}{instead}."
+
+
+def counting_notes(manifest: Manifest) -> list[str]:
+    """Define the measures that differ for the protocols whose clients count replies."""
+    if not manifest.counts_replies:
+        return []
+    return [
+        f"{joined(map(display_name, manifest.counts_replies))}: the response may precede the commit, so commit latency "
+        "is the time to the response. An operation takes the fast path if the direct replies to its first attempt "
+        "suffice, in one round trip. Every other one counts as slow, even without a conflict."
+    ]
+
+
+def _only_wait_to_join(manifest: Manifest) -> bool:
+    """Whether the only learners are the replicas that ``first_members`` leaves out until a membership change."""
+    has_change = any(fault.get("kind") == CHANGE_MEMBERS for fault in manifest.scenario.faults)
+    return has_change and not any(replicas_in(options, "learners") for options in manifest.options.values())
+
+
+def _where(role: str, sites: list[str]) -> str:
+    if not sites:
+        return "varied"
+    return ", then ".join(sites) if role == "preferred_leaders" else joined(sites)
+
+
+def leadership_lines(manifest: AnyManifest) -> list[str]:
+    """Name the replicas that led, for each protocol in which the initial leader was not the only one."""
+    manifest = Manifest.of(manifest)
+    city = Places(manifest).city
+    by_text: dict[str, list[str]] = {}
+    for label, shares in manifest.leader_shares.items():
+        if [*shares] == [manifest.leaders.get(label)]:  # the list of sites names it
+            continue
+        parts = [f"{city(site)} ({share:.0%})" for site, share in shares.items() if share >= _MIN_SHARE]
+        by_text.setdefault(joined(parts or ["no replica"]), []).append(display_name(label))
+    return [f"Leader of {joined(labels)}, by share of the measured time: {text}." for text, labels in by_text.items()]
+
+
+def leader_notes(manifest: AnyManifest) -> list[str]:
+    """Say how the initial leader was chosen."""
+    manifest = Manifest.of(manifest)
+    if not manifest.has_leader:
+        return []
+
+    own_choices = manifest.own_leader_choices
+    sharing = [label for label in manifest.protocols if label not in (*manifest.leaderless, *own_choices)]
+    shared_choice = _shared_leader_choice(manifest, sharing)
+
+    choices = {}
+    if own_choices:
+        if sharing:
+            choices[f"Leader of {joined(map(display_name, sharing))}"] = shared_choice
+        for label, choice in own_choices.items():
+            choices[f"Leader of {display_name(label)}"] = choice
+    elif has_several_groups(manifest):
+        choices["Leader of a single group, and the machine that a fault of the leader hits"] = shared_choice
+    else:
+        choices["Leader"] = shared_choice
+
+    named = Places(manifest).with_code
+    return [f"{whose}: {named_choice(text, manifest.sites, named)}" for whose, text in choices.items() if text]
+
+
+def _shared_leader_choice(manifest: Manifest, sharing: list[str]) -> str:
+    """Say how the leader of the protocols in ``sharing`` was chosen, and whose latency the choice ignored."""
+    choice = manifest.leader_choice
+    is_free = manifest.settings.get("leader") == "best" and not manifest.sites_with("preferred_leaders")
+    lacking = [display_name(label) for label in sharing if label in manifest.counts_replies]
+    if is_free and lacking:
+        choice += f" That is not the latency of {joined(lacking)}, for which no closed form is known."
+    return choice
+
+
+def _surviving_sites(trials: Frame) -> Frame:
+    """Return the rows of the sites whose clients did not crash. There are none if a row's trial is unknown."""
+    if not {"seed", "given_up"} <= set(trials.columns):
+        return trials.assign(seed=0).iloc[:0]
+    has_crashed = trials[LOST_CLIENTS] if LOST_CLIENTS in trials else trials["given_up"] > 0
+    return trials[(trials["site"] != ALL) & ~has_crashed]
+
+
+def _latency_after(whole: Frame, by_site: Frame, shares: dict[str, float]) -> str:
+    ms = mean_over_sites(by_site, "after_ms", shares) if shares else whole["after_ms"].mean()
+    return after_fault(whole, "after_ms", lambda _: MISSING if math.isnan(ms) else rounded(ms))
+
+
+def new_leader_tables(manifest: AnyManifest, trials: Frame) -> list[Table]:
+    """Tabulate who led at the end of one fault's ``trials``, and the latency then. Empty if no leader was elected."""
+    manifest = Manifest.of(manifest)
+    city = Places(manifest).city
+    by_site = _surviving_sites(trials)
+    shares = {site: (manifest.shares or {}).get(site, 1) for site in by_site["site"].unique()}
+    trials = trials[
+        (trials["site"] == ALL) & ~trials["protocol"].isin([*manifest.leaderless, *with_several_groups(manifest)])
+    ]
+    if trials["new_leader"].isna().all():
+        return []
+    rows = []
+    for protocol, own in split_by(trials, "protocol").items():
+        for leader, count in own["new_leader"].fillna("").value_counts().items():
+            led = own[own["new_leader"].fillna("") == leader]
+            name = city(str(leader)) if leader else "no election"
+            sites = by_site[(by_site["protocol"] == protocol) & by_site["seed"].isin(led.get("seed", ()))]
+            latency = _latency_after(led, sites, shares)
+            rows.append([protocol, name, f"{count:,} of {len(own):,}", latency])
+    columns = ["protocol", "leader at the end", "trials", "latency after ms"]
+    return [Table("The last leader of each trial, and the mean latency over sites.", columns, rows, texts=2)]
