@@ -171,7 +171,8 @@ def test_a_study_plots_its_scores_against_the_varied_setting(tmp_path, monkeypat
     scores = result.scores
     pd.testing.assert_frame_equal(load(result).scores, scores)
     (table,) = result.run.summary_section().headline
-    for value, cell in zip(scores["execute_mean_ms"], [cell for row in table.rows for cell in row[2:]], strict=True):
+    cells = [cell for row in table.rows for cell in row[2:-1]]  # between the settings and the winner
+    for value, cell in zip(scores["execute_mean_ms"], cells, strict=True):
         assert_printed(value, cell)
     for key, axes in (("execute_mean_ms", result.plot()), ("commit_p99_ms", result.plot(y="commit_p99_ms"))):
         lines = [container[0] for container in axes.containers]

@@ -89,7 +89,7 @@ def trust_section() -> str:
         ),
         (
             "Failover of Raft",
-            "Fair, with your system's [preset](docs/options.md#presets)",
+            "Fair with your system's [preset](docs/options.md#presets); the findings use plain Raft",
             f"etcd and hashicorp/raft were down {factor_range(preset_errors()['Failover'])} times as long.",
         ),
         (
@@ -104,10 +104,10 @@ def trust_section() -> str:
         ),
     ]
     epaxos = (
-        "**The EPaxos of the findings is a best case, and no real code was compared with it.** In its "
-        f"[authors' code](docs/leaderless.md#real-code-is-slower), the lead in mean latency is only "
-        f"{100 * authors_lead(run):.0f} %. With options that imitate such code, "
-        f"{close_count(errors['EPaxos', 'Latency'])}."
+        "**The findings use our own, improved EPaxos, which is a best case and is not validated.** We validated only "
+        f"options that imitate real EPaxos code; for latency, {close_count(errors['EPaxos', 'Latency'])}. "
+        f"In its [authors' code](docs/leaderless.md#real-code-is-slower), EPaxos' mean is only "
+        f"{100 * authors_lead(run):.0f} % below that of Multi-Paxos."
     )
     header = ("Result", "Trust", "Reality against the simulation")
     return f"{table(header, rows, texts=3)}\n\n{epaxos}"
