@@ -65,11 +65,13 @@ def _rerun(trace: Trace, protocol: type[Replica]) -> Rerun:
 
 
 def replay(trace: Trace, protocol: type[Replica], options: Options) -> Execution:
-    """Replay ``trace`` exactly.
+    """Replay ``trace`` exactly. Options that are newer than the trace get their former values.
 
     Raises ``ConfigError`` at the first step that is impossible or has different effects.
     """
-    execution = _new_execution(trace, protocol, options)
+    implied = trace.with_added_options(protocol).options
+    former = {name: value for name, value in implied.items() if name not in trace.options}
+    execution = _new_execution(trace, protocol, msgspec.structs.replace(options, **former))
     for step in trace.steps:
         if step.message is not None:
             _check_message(execution, trace, step, step.message)

@@ -48,10 +48,12 @@ def test_an_admin_command_transfers_leadership() -> None:
 
 
 @pytest.mark.slow
-def test_state_count_with_snapshots() -> None:
+@pytest.mark.parametrize(("on_quorum", "states"), [(False, 7_473), (True, 7_929)])
+def test_state_count_with_snapshots(on_quorum, states) -> None:
     bounds = Bounds(crashes=1, commands=1, timeouts=0, first_leader=0)
-    report = explore("raft", bounds, {**PLAIN, "snapshot_every": 1}, ["a-snapshot-is-taken", "a-snapshot-is-installed"])
-    assert (report.extent, report.states, report.depth) == ("closed", 7_473, 16)
+    options = {**PLAIN, "snapshot_every": 1, "respond_on_quorum": on_quorum}
+    report = explore("raft", bounds, options, ["a-snapshot-is-taken", "a-snapshot-is-installed"])
+    assert (report.extent, report.states, report.depth) == ("closed", states, 16)
     assert not report.missing
 
 
