@@ -39,17 +39,24 @@ def safety(run: ComparisonFolder, protocol: str) -> str:
 
 def alerts(run: ComparisonFolder) -> list[str]:
     """Return warnings about violations and unfinished runs."""
-    return [*_violations(run.recorded), *interrupted(run.recorded)]
+    return [*_violations(_count(run, "violated")), *interrupted(run.recorded)]
 
 
 def general_warnings(manifest: Manifest) -> list[str]:
     """Return the warnings that every benchmark gives first: of violations, unfinished runs and stale reads."""
-    stale = with_local_reads(manifest, manifest.protocols)
-    return [*_violations(manifest), *interrupted(manifest), *local_reads_note(stale, manifest.protocols)]
+    return [*_violations(len(manifest.violations)), *interrupted(manifest), *_stale_reads(manifest)]
 
 
-def _violations(manifest: Manifest) -> list[str]:
-    count = len(manifest.violations)
+def comparison_warnings(run: ComparisonFolder) -> list[str]:
+    """Like ``general_warnings``, but count the same checks as the Verification section."""
+    return [*alerts(run), *_stale_reads(run.recorded)]
+
+
+def _stale_reads(manifest: Manifest) -> list[str]:
+    return local_reads_note(with_local_reads(manifest, manifest.protocols), manifest.protocols)
+
+
+def _violations(count: int) -> list[str]:
     return [f"VIOLATED: {plural(count, 'check')} failed; the affected runs are excluded."] if count else []
 
 
@@ -77,16 +84,21 @@ def tally(run: ComparisonFolder) -> str:
 
 def safety_line(manifest: Manifest) -> str:
     """Give the safety verdict of any benchmark: that all checks passed, or how many did not."""
-    if not manifest.complete and not manifest.runs:
-        return "No run finished, so nothing was checked."
-    counts = {"VIOLATED": len(manifest.violations), "inconclusive": len(manifest.undecided)}
-    not_passed = [f"{count:,} {verdict}" for verdict, count in counts.items() if count]
-    return f"Safety checks: {', '.join(not_passed)}." if not_passed else "All safety checks passed."
+    has_run = manifest.complete or bool(manifest.runs)
+    return _safety_verdict(has_run, len(manifest.violations), len(manifest.undecided))
 
 
 def safety_sentence(run: ComparisonFolder) -> str:
-    """Return the ``safety_line`` of a comparison or a throughput search."""
-    return safety_line(run.recorded)
+    """Like ``safety_line``, but count the same checks as the Verification section."""
+    return _safety_verdict(len(run.checks) > 0, _count(run, "violated"), _count(run, "not decided"))
+
+
+def _safety_verdict(has_run: bool, violated: int, inconclusive: int) -> str:
+    if not has_run:
+        return "No run finished, so nothing was checked."
+    counts = {"VIOLATED": violated, "inconclusive": inconclusive}
+    not_passed = [f"{count:,} {verdict}" for verdict, count in counts.items() if count]
+    return f"Safety checks: {', '.join(not_passed)}." if not_passed else "All safety checks passed."
 
 
 def verification(run: ComparisonFolder) -> Section:

@@ -354,7 +354,7 @@ def test_an_inconclusive_check_is_not_a_violation(tmp_path: Path) -> None:
     (folder / "checks.json").write_text(json.dumps(checks), encoding="utf-8")
     out = StringIO()
     print_summary(folder, Console(file=out, width=120))
-    assert f"{len(checks)} checks, 1 inconclusive" in out.getvalue()
+    assert "Safety checks: 1 inconclusive." in out.getvalue()
 
 
 @pytest.mark.parametrize("name", PRESETS)
