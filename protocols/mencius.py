@@ -154,6 +154,7 @@ class Mencius(Replica):
         "ordered", "overdue", "peak_turns", "pending", "promises", "queue", "replies", "reported", "revocations",
         "saved", "sessions", "silent", "skipped_from", "skips", "suggestions", "turns", "votes",
     )  # fmt: skip
+    constants: ClassVar[tuple[str, ...]] = ("skips",)  # a cache of ``chosen``, which must not distinguish states
     name = "mencius"
     has_leader = False
     options_type = MenciusOptions
@@ -199,7 +200,7 @@ class Mencius(Replica):
         # Learner.
         self.chosen: dict[int, Command] = {}
         self.frontier = list(range(cluster.size))  # each owner's first undecided slot
-        self.skips = [(owner, owner) for owner in range(cluster.size)]  # (start, end) of each owner's latest skips
+        self.skips = tuple((owner, owner) for owner in range(cluster.size))  # each owner's latest (start, end)
         self.horizon = 0  # all known commands are in earlier slots
         self.ordered = 0  # each earlier slot is decided, or its suggestion is known
         self.saved = 0  # the decisions of earlier slots can be recovered from disk
@@ -438,7 +439,9 @@ class Mencius(Replica):
 
         new = self._block(first, end)
         if new and start > self.frontier[owner]:  # otherwise the frontier passes them
-            self.skips[owner] = (start, new[-1] + self.cluster.size)
+            skips = list(self.skips)
+            skips[owner] = (start, new[-1] + self.cluster.size)
+            self.skips = tuple(skips)
         self._learn(ctx, [(slot, NOOP) for slot in new])
 
     def _learn(self, ctx: Context, values: Iterable[tuple[int, Command]]) -> None:
