@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from consensus_bench.contract import Command, Entry, Message, View
 from consensus_bench.report.common.formatting import display_name, joined
@@ -49,6 +49,15 @@ def _view(world: RecordedWorld, me: int) -> View | None:
         return None
     view = world.machines[me].replica.view()
     return View(dict(view.entries), view.ballot, view.leader)
+
+
+def _with_disputed_commit(view: View, disputed: str, command: Command) -> View:
+    """Show a commit whose violation ended the handler before the replica had recorded it."""
+    entries = dict(view.entries)
+    for at, entry in view.entries.items():
+        if dotted(at) == disputed and entry.command == command and entry.status == "accepted":
+            entries[at] = replace(entry, status="committed")
+    return View(entries, view.ballot, view.leader)
 
 
 def _overwritten(before: View, after: View) -> int:
@@ -213,6 +222,8 @@ class PanelBuilder:
             return
 
         before = self._views_before.pop(number)
+        if view and call.committed and call is self._world.calls[-1]:
+            view = _with_disputed_commit(view, self._panel.disputed, call.committed[-1])
         self._follow_instances(call, before, view)
         if before and view and is_epaxos(world):
             self._holdings[number] = holdings_of(world, call.replica, before.entries, view.entries)

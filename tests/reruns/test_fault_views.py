@@ -125,8 +125,11 @@ def test_a_saved_scenario_ends_in_its_violation(tmp_path) -> None:
 
 
 @pytest.mark.slow
-def test_the_cards_hold_an_old_position_that_the_violation_names(tmp_path) -> None:
+@pytest.mark.parametrize(("on_quorum", "marks", "status"), [(False, 2, "executed"), (True, 1, "committed")])
+def test_the_cards_hold_an_old_position_that_the_violation_names(on_quorum, marks, status, tmp_path) -> None:
+    """A commit that waits for the disk is checked in a later step. Any other ends the run in its handler."""
     more = {"faults": ["partition:leader|*@1+2"], "duration": 4.0, "client_timeout_ms": 500.0}
+    more["options"] = {"*": {"respond_on_quorum": on_quorum}}
     file = scenario(tmp_path, f"{TESTS}/mutants/raft_mutants.py:KeepsConflicts", workload={"clients": 6}, **more)
     detail = run_scenario(load_scenario(file)).detail
     me, client, sequence, at = re.search(
@@ -137,9 +140,11 @@ def test_the_cards_hold_an_old_position_that_the_violation_names(tmp_path) -> No
     held = {change.lane: cell.text for change in changes for cell in change.log if cell.at == at}
     assert held == dict.fromkeys(range(3), "no-op") | {int(me): f"{client}:{sequence}"}
     assert max(int(cell.at) for change in changes for cell in change.log) > int(at) + 20
-    commit, last = (step for step in panel.steps if step.mark == "conflict")
+    marked = [step for step in panel.steps if step.mark == "conflict"]
+    commit, last = marked[0], marked[-1]
+    assert len(marked) == marks
     assert (panel.disputed, commit.lane, last) == (at, int(me), panel.steps[-1])
-    assert [cell.status for cell in commit.changes[0].log if cell.at == at] == ["executed"]
+    assert [cell.status for cell in commit.changes[0].log if cell.at == at] == [status]
     assert f"{panel.lanes[int(me)]} commits {client}:{sequence} " in panel.violation
 
 
