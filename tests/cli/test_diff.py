@@ -125,7 +125,8 @@ def study(folder: Path, rows: dict[str, Any]) -> str:
     """Write a study folder with the given result columns, and return its path."""
     (folder / "results").mkdir(parents=True)
     pd.DataFrame(rows).to_parquet(folder / "results" / "1-of-1.parquet")
-    (folder / "manifest.json").write_text(json.dumps({"kind": "study", "scenario": {}}))
+    scenario = {"kind": "elections"} if "down" in rows else {}
+    (folder / "manifest.json").write_text(json.dumps({"kind": "study", "scenario": scenario}))
     return str(folder)
 
 
@@ -247,7 +248,7 @@ def test_every_declared_metric_of_a_study_of_elections_can_regress(tmp_path: Pat
 def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> None:
     """The methods simulate the same operations. Weighting the sites doubles the median."""
     settings: dict[str, Any] = {"sites": ["Virginia", "Dublin", "Tokyo"], "protocols": ["raft"], "runs": 1, "jobs": 1}
-    settings |= {"clients": 2, "duration": 3, "workload": "ycsb-a", "no_sweeps": True}
+    settings |= {"clients": 2, "duration": 4, "workload": "ycsb-a", "no_sweeps": True}
     one, two = (consensus_bench.compare(**settings, method=n, out=tmp_path / str(n)).folder for n in (1, 2))
     medians = [pd.read_csv(folder / "scorecard.csv")["commit_p50_ms"][0] for folder in (one, two)]
     assert medians[1] > 1.5 * medians[0]
