@@ -99,11 +99,17 @@ def hot_key(study: StudyValues) -> Figure:
     return figure
 
 
+def shows_slow_path(tail: Scene) -> bool:
+    """Whether EPaxos' write takes two round trips, and then waits for a conflicting one."""
+    [panel] = [each for each in tail.panels if each.title == "EPaxos"]
+    hops = sum(leg.lane is None and leg.t1 - leg.t0 > 5 for leg in panel.path)
+    return hops == 4 and bool(panel.rival)
+
+
 def slow_path(tail: Scene) -> Figure:
     """Draw EPaxos' write of the player's scene. The page's text replaces the player's caption."""
     [panel] = [each for each in tail.panels if each.title == "EPaxos"]
-    hops = sum(leg.lane is None and leg.t1 - leg.t0 > 5 for leg in panel.path)
-    if hops != 4 or not panel.rival:
+    if not shows_slow_path(tail):
         raise ValueError("the scene does not show two round trips and a conflicting write, as the page says")
 
     lanes = [lane.removeprefix("Northern ") for lane in panel.lanes]
