@@ -290,6 +290,8 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     differences = different(stored, scenario)
     if not differences:
         return
+    if manifest and differences == ["options"] and _only_adds_implied_options(manifest, scenario):
+        return
     if manifest and manifest.get("scenario") == stored and _is_upgraded(manifest, scenario):
         return
     raise _different_run_error(folder, manifest, differences)
@@ -325,6 +327,21 @@ def _other_writer(folder: Path) -> str:
     if claim is not None and claim.release:
         return other_release({"code": {"version": claim.release}})
     return "" if claim is None and manifest is None else other_release(manifest or {})
+
+
+def _only_adds_implied_options(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
+    """Whether ``scenario`` has the options of ``manifest``, and otherwise only turns off those added since."""
+    from consensus_bench.experiments.upgrades.releases import unrecorded_options
+
+    stored = manifest["scenario"].get("options", {})
+    given = scenario.get("options", {})
+    for label in {*stored, *given}:
+        recorded = manifest.get("options", {}).get(label, {})
+        added = unrecorded_options(recorded) if recorded else {}
+        implied = {name: value for name, value in added.items() if name not in recorded}
+        if implied | stored.get(label, {}) != implied | given.get(label, {}):
+            return False
+    return True
 
 
 def _is_upgraded(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
