@@ -66,7 +66,8 @@ def test_live_takes_the_seeds_of_a_comparison_with_a_precision(tmp_path):
 
 def test_failover_keeps_all_but_the_sweeps_and_a_duration_that_is_too_short(tmp_path):
     found = read_scenario(REFERENCE).settings(Failover, {})
-    assert (found.duration, found.seeds, found.workload.clients, found.load_rates) == (16, (1, 2, 3), 10, ())
+    assert (found.duration, found.seeds, found.workload.clients, found.load_rates) == (4 * (10 + 2), (1, 2, 3), 10, ())
+    assert saved(tmp_path, duration=16).settings(Failover, {}).duration == 16  # given, so the timeouts do not decide
     assert saved(tmp_path, duration=3).settings(Failover, {}).duration >= Failover().duration
 
 

@@ -102,7 +102,8 @@ def test_every_flag_reaches_the_scenario() -> None:
             "options": {"raft": {"pre_vote": "true"}, "x": {"rules": "sosp13"}},
         }
     )  # fmt: skip
-    assert not [name for name in Scenario.__struct_fields__ if getattr(found, name) == getattr(Scenario(), name)]
+    unchanged = [name for name in Scenario.__struct_fields__ if getattr(found, name) == getattr(Scenario(), name)]
+    assert unchanged == ["chosen"]  # nothing is left to choose
 
 
 def test_unprefixed_option_applies_to_every_protocol_that_has_it() -> None:

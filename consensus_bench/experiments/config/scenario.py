@@ -302,6 +302,16 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         """The think time unless one is given. It is the same for all protocols, so that they get the same clients."""
         return LOCAL_THINK_MS if self.has_local_reads and self.workload.keys != "trace" else 0.0
 
+    def __eq__(self, other: object) -> bool:
+        """Compare the settings, regardless of who chose them."""
+        settings = (name for name in self.__struct_fields__ if name != "chosen")
+        return type(other) is type(self) and all(getattr(self, name) == getattr(other, name) for name in settings)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = None  # type: ignore[assignment]  # the options are dictionaries
+
     def identity(self) -> dict[str, Any]:
         """Return the settings that determine the results, as data that TOML can represent."""
         data = with_nemesis_kinds(super().identity())

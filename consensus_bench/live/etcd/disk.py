@@ -106,7 +106,7 @@ def _events(descriptor: int) -> int:
 
 
 def _receive_sync(listener: int) -> bytes | None:
-    """Return the ``struct seccomp_notif`` of a waiting sync, if there is one."""
+    """Return the kernel's seccomp notification of a waiting sync, if there is one."""
     import fcntl
 
     if not _events(listener) & select.POLLIN:  # receiving would block
