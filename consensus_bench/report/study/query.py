@@ -365,7 +365,7 @@ def _paired(lines: dict[Line, Points], to: str) -> tuple[dict[Line, Points], dic
 
 
 def _validate(frame: Frame, keys: Sequence[str], spec: PlotSpec, scores: Sequence[str]) -> None:
-    measures = [name for name in frame.select_dtypes(["number", "bool"]) if name not in (*keys, "seed")]
+    measures = [str(name) for name in frame.select_dtypes(["number", "bool"]) if name not in (*keys, "seed")]
     if spec.x not in (*keys, *measures):
         hint = did_you_mean(
             spec.x, keys, _hint(spec.x, scores, measures) or f": choose from {', '.join(keys)}, or a metric"
