@@ -31,9 +31,9 @@ def cluster_lines(manifest: Manifest) -> list[str]:
 def _quorum_lines(manifest: Manifest) -> list[str]:
     """All protocols share the leader that is best for a majority, which a flexible quorum need not favour."""
     voters = len(manifest.sites) - len(manifest.sites_with("learners"))
-    sizes = {manifest.options_of(name).get("phase2_quorum") for name in manifest.protocols}
+    sizes = {option_value(manifest.options_of(name), "phase2_quorum", 0) for name in manifest.protocols}
     is_free = manifest.settings.get("leader") == "best" and not manifest.sites_with("preferred_leaders")
-    if manifest.sites and is_free and sizes - {None, 0, voters // 2 + 1}:
+    if manifest.sites and is_free and sizes - {0, voters // 2 + 1}:
         return [condition("The leader was chosen for a majority quorum.", "Another --leader may be faster.")]
     return []
 

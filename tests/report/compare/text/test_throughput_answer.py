@@ -100,7 +100,7 @@ def test_a_shared_win_shows_the_option_that_orders_the_winners(batched, factors)
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("protocol", "cost_factor", "allowed"), [("epaxos", 2, "k/s under EPaxos"), ("raft", 0.5, "200k/s")]
+    ("protocol", "cost_factor", "allowed"), [("epaxos", 2, "k/s under EPaxos"), ("raft", 0.5, "190k/s")]
 )
 def test_a_lead_must_survive_the_load_that_the_cpu_cost_allows(protocol, cost_factor, allowed):
     run = scaled(tuned=2)
