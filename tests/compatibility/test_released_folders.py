@@ -129,7 +129,7 @@ def test_profile_file_keeps_its_costs(release, tmp_path):
 @pytest.mark.parametrize("release", slow_except(RELEASES[2:], RELEASES[2]))
 def test_experiment_files_keep_their_cases(release, tmp_path):
     for path in (
-        *unpack(release, "published", tmp_path).iterdir(),
+        *unpack(release, "published", tmp_path).glob("*.toml"),
         unpack(release, "examples/experiment.toml", tmp_path),
     ):
         assert len(read_experiment(path).cases) == len(tomllib.loads(path.read_text())["case"]) > 0
