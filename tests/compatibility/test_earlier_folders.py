@@ -145,6 +145,21 @@ def test_a_folder_of_this_release_is_refused_for_what_differs():
         consensus_bench.elections(runs=1, seed=2, jobs=1, out="out")
 
 
+@pytest.mark.parametrize("kind", ["elections", pytest.param("soak", marks=pytest.mark.slow)])
+def test_a_run_of_one_protocol_is_refused_for_another_option(kind):
+    line = [kind, *(["raft"] if kind == "soak" else []), "--runs", "1", "--jobs", "1", "--out", "out"]
+    assert invoke(*line, "--set", "pre_vote=true").exit_code == 0
+    with pytest.raises(ConfigError, match="differs in options"):
+        invoke(*line, "--set", "pre_vote=false")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["elections", "failover"])
+def test_a_released_scenario_runs_again_in_its_own_folder(kind):
+    folder = unpack("0.10.0", kind, Path())
+    assert invoke("run", folder / "scenario.toml", "--out", folder, "--jobs", "1").exit_code == 0
+
+
 def test_a_killed_comparison_of_a_release_is_recognised():
     old = unpack("0.2.0", "compare", Path())
     Path("killed/.parts/staging").mkdir(parents=True)

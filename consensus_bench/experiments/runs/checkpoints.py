@@ -331,17 +331,27 @@ def _other_writer(folder: Path) -> str:
 
 def _only_adds_implied_options(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
     """Whether ``scenario`` has the options of ``manifest``, and otherwise only turns off those added since."""
-    from consensus_bench.experiments.upgrades.releases import unrecorded_options
-
     stored = manifest["scenario"].get("options", {})
     given = scenario.get("options", {})
-    for label in {*stored, *given}:
-        recorded = manifest.get("options", {}).get(label, {})
-        added = unrecorded_options(recorded) if recorded else {}
-        implied = {name: value for name, value in added.items() if name not in recorded}
-        if implied | stored.get(label, {}) != implied | given.get(label, {}):
-            return False
-    return True
+    if manifest.get("kind") == "elections":  # it records all options of its one protocol, without a label
+        return _are_equivalent(stored, given, recorded=stored)
+
+    recorded = manifest.get("options", {})
+    if not recorded:  # such as a soak, which draws its options
+        return False
+    return all(
+        _are_equivalent(stored.get(label, {}), given.get(label, {}), recorded.get(label, {}))
+        for label in {*stored, *given}
+    )
+
+
+def _are_equivalent(stored: dict[str, Any], given: dict[str, Any], recorded: dict[str, Any]) -> bool:
+    """Whether two tables of one protocol's options mean the same for a run whose full options were ``recorded``."""
+    from consensus_bench.experiments.upgrades.releases import unrecorded_options
+
+    added = unrecorded_options(recorded) if recorded else {}
+    implied = {name: value for name, value in added.items() if name not in recorded}
+    return implied | stored == implied | given
 
 
 def _is_upgraded(manifest: dict[str, Any], scenario: dict[str, Any]) -> bool:
