@@ -55,9 +55,19 @@ def test_only_a_whole_run_raises_the_version(before, arguments, after, is_outdat
 
 def test_a_new_version_replaces_the_one_below_the_title():
     page = "# Title\n\nMeasured with version 0.1.0.\n\nText\n\n# Other\n"
-    record = {"live": {"all": "0.7.0", "stalls": "0.8.0"}}
+    record = {"speed": {"all": "0.7.0", "history": "0.8.0"}}
     expected = "# Title\n\nMeasured with versions 0.7.0 and 0.8.0.\n\nText\n\n# Other\n"
-    assert versions.stamped("results/live/live.md", page, record) == expected
+    assert versions.stamped("results/speed/speed.md", page, record) == expected
+
+
+@pytest.mark.parametrize(
+    ("measured", "mentions"),
+    [({"all": "0.9.0"}, 1), ({"all": "0.10.0", "raft": "0.11.0"}, 1), ({"all": "0.11.0"}, 0), ({"all": "1.0.0"}, 0)],
+)
+def test_a_page_names_the_former_matrix_until_all_of_it_is_measured_again(measured, mentions):
+    path = "results/capacity/capacity.md"
+    earlier = versions.stamped(path, "# Title\n", {"capacity": {"all": "0.8.0"}})
+    assert versions.stamped(path, earlier, {"capacity": measured}).count("`aws-2025`") == mentions
 
 
 def test_a_table_from_several_results_names_the_version_of_each():

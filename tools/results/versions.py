@@ -56,6 +56,9 @@ BLOCKS: Final = {
     ("docs/measures.md", "calibration"): ("calibration",),
 }
 """The tables elsewhere that use a result which is not regenerated for each release, with all the results they use."""
+_ON_DEFAULT_MATRIX: Final = ("capacity", "libraries", "live", "sustained")
+"""The results that an earlier version may have measured on its default matrix."""
+_MATRIX_CHANGED_IN: Final = "0.11.0"
 _STAMP: Final = r"(?:\n\nMeasured with versions? .*)?"
 
 
@@ -80,12 +83,20 @@ def after_generating(record: Record, name: str, arguments: str, version: str) ->
     return record | {name: record[name] | {arguments: version}}
 
 
+def _numbers(version: str) -> list[int]:
+    return [*map(int, version.split("."))]
+
+
 def _in_order(versions: Iterable[str]) -> list[str]:
-    return sorted(set(versions), key=lambda version: [*map(int, version.split("."))])
+    return sorted(set(versions), key=_numbers)
 
 
 def _described(versions: dict[str, str]) -> str:
     return joined(_in_order(versions.values()))
+
+
+def _used_former_matrix(record: Record, name: str) -> bool:
+    return name in _ON_DEFAULT_MATRIX and _numbers(record[name][WHOLE]) < _numbers(_MATRIX_CHANGED_IN)
 
 
 def _sentence(record: Record, names: tuple[str, ...]) -> str:
@@ -95,7 +106,10 @@ def _sentence(record: Record, names: tuple[str, ...]) -> str:
     if len(by_version) == 1:
         versions = record[names[0]]
         noun = "versions" if len(versions) > 1 else "version"
-        return f"Measured with {noun} {_described(versions)}."
+        sentence = f"Measured with {noun} {_described(versions)}."
+        if all(_used_former_matrix(record, name) for name in names):
+            sentence += f" Runs in AWS regions before {_MATRIX_CHANGED_IN} used the former default matrix, `aws-2025`."
+        return sentence
     listed = [f"{version} ({', '.join(results)})" for version, results in by_version.items()]
     return f"Measured with version {joined(listed)}."
 
