@@ -579,6 +579,7 @@ def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any
     base = _without_overridden_options(base, changes)
     base = _without_old_table(base, changes)
     base = _without_old_workload(base, changes)
+    base = _without_replaced_responses(base, changes)
 
     out = {**base, **_without(changes, _NESTED)}
     if "seeds" in changes and "seed" not in changes:
@@ -635,6 +636,18 @@ def _without_old_workload(base: Mapping[str, Any], changes: Mapping[str, Any]) -
     if isinstance(new, Mapping) and "preset" in new and "workload" in base:
         return {**base, "workload": without_preset_values(base["workload"], new["preset"])}
     return base
+
+
+def _without_replaced_responses(base: Mapping[str, Any], changes: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Remove from ``base`` the workload's values whose defaults follow from a key that ``changes`` sets."""
+    old = base.get("workload")
+    new = changes.get("workload")
+    if not isinstance(old, Mapping) or not isinstance(new, Mapping):
+        return base
+
+    dependents = {"swaps": "checker_swaps", RESPONSE_VERSION_KEY: "preloaded"}
+    replaced = [dependent for key, dependent in dependents.items() if key in new]
+    return {**base, "workload": _without(old, replaced)}
 
 
 def _merged_table(key: str, old: Any, new: Any) -> Any:

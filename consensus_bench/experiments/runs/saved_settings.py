@@ -21,14 +21,14 @@ from consensus_bench.experiments.upgrades.releases import (
     unrecorded_options,
 )
 from consensus_bench.experiments.upgrades.scenarios import with_former_duration, with_former_trials
-from consensus_bench.inputs.workloads.sources import YCSB_VERSION_KEY
+from consensus_bench.inputs.workloads.sources import RESPONSE_VERSION_KEY, YCSB_VERSION_KEY
 from consensus_bench.inputs.workloads.trace_version_1 import FORMER_COLUMN_KEYS
 
 _NOT_COMPARED: Final = ("name", "release", "former_lengths", "table.rules", f"workload.{YCSB_VERSION_KEY}")
 """The last three only preserve the lengths of the earlier run, and how it read its files."""
 _CHOSEN_BY_RELEASE: Final = (
     "topology", "duration", "warmup", "load_duration", "conflict_duration", "sweep_warmup", "at", "settle",
-    "workload.swaps", "workload.preloaded",
+    "workload.swaps", "workload.preloaded", f"workload.{RESPONSE_VERSION_KEY}",
 )  # fmt: skip
 """Settings whose defaults depend on the release. A folder does not record whether the user gave them."""
 

@@ -201,6 +201,8 @@ def without_preset_values(table: Any, successor: Any) -> Any:
         return table
 
     source = {key: table[key] for key in ("preset", RESPONSE_VERSION_KEY) if key in table}
+    if table.get("preloaded") is False and "checker_swaps" not in table:  # an earlier scenario that was saved again
+        source[RESPONSE_VERSION_KEY] = 1
     implied = workload_table(parse_workload(source))
     if type(table.get("reads")) is float:
         implied["swaps"] = parse_workload({**source, "reads": table["reads"]}).swaps

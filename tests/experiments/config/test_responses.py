@@ -66,6 +66,19 @@ def test_another_preset_keeps_only_the_swaps_that_the_user_chose(version, given,
     assert make_scenario(changed).workload.issued_swaps == 0
 
 
+@pytest.mark.parametrize("preset", ["ycsb-a", "ycsb-b", "ycsb-f"])
+def test_an_earlier_scenario_that_was_saved_again_leaves_another_preset_intact(preset):
+    saved = make_scenario({"version": 9}).identity()
+    assert responses(merged(saved, {"workload": preset})) == responses({"workload": preset})
+
+
+@pytest.mark.parametrize("preset", ["conflict", "ycsb-b"])
+@pytest.mark.parametrize("flag", [{"swaps": 0}, {"swaps": 0.01}, {"response_version": 1}], ids=str)
+def test_a_flag_gives_a_saved_scenario_the_responses_of_its_command(preset, flag):
+    saved = make_scenario({"workload": preset}).identity()
+    assert responses(merged(saved, {"workload": flag})) == responses({"workload": {"preset": preset, **flag}})
+
+
 def test_the_command_line_repeats_the_responses():
     assert "workload." not in command_line(make_scenario({}))
     assert {"workload.preloaded=false", "workload.swaps=0.5"} <= {*command_line(make_scenario({"version": 9})).split()}
