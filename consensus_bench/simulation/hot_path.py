@@ -501,8 +501,13 @@ class SimulatorContext(Context):
         workload = world.workload
         if not workload.preloaded:
             return 0
-        returned = (workload.reads + workload.swaps) * workload.size
-        replicated = (world.cluster.size - 1) * (REQUEST_BYTES + (1 - workload.reads) * workload.size)
+
+        trace = world.settings.trace
+        reads = workload.reads if trace is None else trace.share("get")
+        swaps = workload.swaps if trace is None else trace.share("swap")
+        returned = (reads + swaps) * workload.size
+        replicated = (world.cluster.size - 1) * (REQUEST_BYTES + (1 - reads) * workload.size)
+
         delays = world.settings.geography.replica_delays()
         me = self.machine.me
         rtt_ns = max([delays[me][peer] + delays[peer][me] for peer in range(len(delays))])

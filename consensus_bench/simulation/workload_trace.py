@@ -34,6 +34,11 @@ class WorkloadTrace(msgspec.Struct, frozen=True):
         """The number of operations at all sites."""
         return sum(map(len, self.sites)) // ROW.size
 
+    def share(self, kind: str) -> float:
+        """The fraction of the operations that are of ``kind``."""
+        kinds = b"".join(rows[ROW.size - 1 :: ROW.size] for rows in self.sites)  # the last byte of each row
+        return kinds.count(KINDS.index(kind)) / max(1, len(kinds))
+
     def arrivals_ns(self, site: int, begin_ns: int) -> Iterator[int]:
         """The arrival times at ``site`` if the replay starts at ``begin_ns``."""
         return (begin_ns + row[0] for row in ROW.iter_unpack(self.sites[site]))

@@ -101,9 +101,15 @@ def find_capacity(probe_at: ProbeAt, guess: float, ceiling: float, resolution: f
         rate = min(_next_rate(low, high, guess, step, misses), ceiling)
 
     found = _capacity_between(below, above)
-    if above is not None and above.strands_clients:  # near the limit, brief lags already relieve the link
+    if above is not None and _fills_needed_link(above):  # near the limit, brief lags already relieve the link
         return msgspec.structs.replace(found, ops=min(found.ops, link_limit_ops))
     return found
+
+
+def _fills_needed_link(saturated: Probe) -> bool:
+    """Whether a link limits a protocol whose clients wait for every replica."""
+    is_full = saturated.fullest_link == saturated.utilization >= BUSY
+    return saturated.strands_clients or (is_full and bool(saturated.numbers.must_keep_up))
 
 
 def _link_limit_ops(probe: Probe) -> float:
