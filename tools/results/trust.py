@@ -78,14 +78,20 @@ def trust_section() -> str:
             f"{leaders}. Near its maximum, Jetpack's Raft took {_worst(run, 'raft-aws-tail')} times as long.",
         ),
         (
+            "Latency of EPaxos",
+            "A best case by default",
+            f"With options that imitate real code, {close_count(errors['EPaxos', 'Latency'])}.",
+        ),
+        (
             "Latency between nearby regions",
             "Fair; use your own pings",
             f"AWS' round trips took {factor_range(_nearby_errors())} times as long.",
         ),
         (
             "Latency within one region",
-            "Fair; the p99 is too low",
-            f"With busy disks, etcd's mean was {factor_range(etcd_load.errors(etcd_load.ETCD))} times as long.",
+            "Fair for the mean, low for the p99",
+            f"With busy disks, etcd's mean was {factor_range(etcd_load.errors(etcd_load.ETCD))} times as long. "
+            "Real p99s are higher, because we model no process pauses.",
         ),
         (
             "Failover of Raft",
@@ -99,15 +105,14 @@ def trust_section() -> str:
         ),
         (
             "Throughput",
-            "Low: a rough estimate",
+            "Low: too rough to size a cluster",
             f"etcd, LogCabin and research code reached {factor_range(throughputs)} times as much.",
         ),
     ]
     epaxos = (
-        "**The findings use our own, improved EPaxos, which is a best case and is not validated.** We validated only "
-        f"options that imitate real EPaxos code; for latency, {close_count(errors['EPaxos', 'Latency'])}. "
-        f"In its [authors' code](docs/leaderless.md#real-code-is-slower), EPaxos' mean is only "
-        f"{100 * authors_lead(run):.0f} % below that of Multi-Paxos."
+        "**Expect less from a real EPaxos.** The findings use our own, improved version, which has no real code to "
+        "validate it. In its [authors' code](docs/leaderless.md#real-code-is-slower), EPaxos' mean is only "
+        f"{100 * authors_lead(run):.0f} % below a leader's."
     )
     header = ("Result", "Trust", "Reality against the simulation")
     return f"{table(header, rows, texts=3)}\n\n{epaxos}"
