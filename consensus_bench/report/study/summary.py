@@ -7,8 +7,8 @@ from typing import Final
 from consensus_bench.report.answers.answer import Answer, names_of
 from consensus_bench.report.answers.bottlenecks import fault_notes, short_limits
 from consensus_bench.report.answers.throughput import batching_condition
-from consensus_bench.report.common.formatting import display_name, joined
-from consensus_bench.report.common.notes import Note, as_notes, notes_among
+from consensus_bench.report.common.formatting import display_name, joined, plural
+from consensus_bench.report.common.notes import Note, as_notes, condition, notes_among
 from consensus_bench.report.common.outcomes.verdicts import weaker, with_tolerance
 from consensus_bench.report.study.bottlenecks import maxima_of
 from consensus_bench.report.study.notes import tail_notes, trial_notes
@@ -33,7 +33,9 @@ def summary(study: StudyValues) -> list[str]:
 def answer_notes(study: StudyValues) -> list[Note]:
     """Return the verdicts' first few conditions, and their caveats. One on all of a protocol's wins names no rows."""
     answers = answers_by_point(study)
-    found = study.grid.stated({point: notes_among(each.causes) for point, each in answers.items()})[:_MAX_CAUSES]
+    found = study.grid.stated({point: notes_among(each.causes) for point, each in answers.items()})
+    if omitted := found[_MAX_CAUSES:]:
+        found[_MAX_CAUSES:] = [condition(f"The verdicts have {plural(len(omitted), 'more note')}.", "see --details.")]
     for caveat in dict.fromkeys(caveat for each in answers.values() for caveat in each.caveats):
         winners = {point: each.winners for point, each in answers.items() if caveat in each.caveats}
         elsewhere = {each.winners for point, each in answers.items() if point not in winners}
@@ -49,7 +51,7 @@ def lead_sentence(study: StudyValues) -> str:
     if not winners:
         return ""
 
-    led_in = {_best(study, answer) for answer in answers.values()}
+    led_in = {_best(study, answers[point]) for point in winners}
     without_winner = {point for point, each in answers.items() if each.decision.kind in ("tie", "trade-off")}
     undecided = {*study.points} - winners.keys() - {point for point in without_winner if not study.left_out[point]}
     clause = study.grid.leads(winners, f"the {led_in.pop()}" if len(led_in) == 1 else "a confirmed win", undecided)
@@ -80,4 +82,4 @@ def winner_cell(answer: Answer) -> str:
         words = joined(map(display_name, decision.contenders), "or")
     if "median" in decision.leaders and decision.leaders.get("p99", ()) not in ((), decision.winners):
         return f"{words} (p99: {names_of(decision.leaders['p99'])})"
-    return f"{words} (availability)" if answer.topic == "availability" else words
+    return f"{words} (availability)" if answer.topic == "availability" and decision.tiers else words

@@ -32,6 +32,7 @@ from consensus_bench.report.study.notes import moving_clients
 from consensus_bench.report.study.ranking import rank
 from consensus_bench.report.study.sections import StudyReport, next_command, print_results, write_study_report
 from consensus_bench.report.study.setup import setup_lines
+from consensus_bench.report.study.summary import answer_notes, lead_sentence
 from consensus_bench.report.study.winner_map import winner_map
 from consensus_bench.simulation.profiles import find_profile
 
@@ -662,3 +663,40 @@ def test_a_row_without_weighted_percentiles_keeps_its_own(tmp_path):
     rows = [(x, "raft", 1, "ALL", "execute", 190.0, ms) for x, ms in (("trace", math.nan), ("zipf", 204.0))]
     found = study(tmp_path, "study", "x protocol seed site metric p99_ms sites_p99_ms", rows)
     assert found.scores["execute_p99_ms"].tolist() == [190, 204]
+
+
+def test_a_row_without_a_winner_does_not_change_what_the_others_are_won_in(tmp_path):
+    measured = [
+        (1, "raft", 200.0, 1.0),
+        (1, "epaxos", 100.0, 1.0),
+        (2, "raft", math.inf, 0.1),
+        (2, "epaxos", math.inf, 0.5),
+    ]
+    rows = [(*each, 1, site, "execute", each[2]) for each in measured for site in ("a", "ALL")]
+    found = study(tmp_path, "study", "x protocol mean_ms in_time_share seed site metric p50_ms", rows)
+    assert "availability" in found.winners[1]["leaders"]
+    assert "lowest latency" in lead_sentence(found)
+    assert [row[-1] for row in found.brief().table.rows] == ["EPaxos", "not ranked"]
+
+
+def outages(folder, key, values, **columns):
+    """At each of the ``values``, clients are down for as many milliseconds."""
+    usual = {"protocol": "raft", "seed": 1, "failed": 0, "given_up": 0, "retried": 1, "until_healed": 0, "crashed": 1}
+    usual |= {"detect_ms": 100, "last_leader_ms": 150, "elect_ms": 200, "election_rounds": 1, "election_spread_ms": 100}
+    usual |= {"usual_ms": 10, "after_ms": 10, "after_ops": 100, "ongoing": 0}
+    rows = pd.DataFrame({key: values, **usual, "unavailable_ms": values, "downtime_ms": values, **columns})
+    rows = rows.merge(pd.DataFrame({"site": ["a", "b", "ALL"], "lost_replica": [1, 0, 0]}), "cross")
+    return study(folder, "failover", " ".join(rows), [*rows.itertuples(index=False)])
+
+
+@pytest.mark.parametrize(("key", "named"), [("client_timeout_ms", []), ("x", [3])])
+def test_the_waits_for_the_client_timeout_share_a_note(key, named, tmp_path):
+    found = outages(tmp_path, key, [3000, 4000], retry_wait_ms=2500, no_quorum_ms=0)
+    assert [*map(numbers, answer_notes(found))] == [named]
+
+
+def test_omitted_conditions_are_counted(tmp_path, monkeypatch):
+    monkeypatch.setattr("consensus_bench.report.study.summary._MAX_CAUSES", 1)
+    times_ms = [4000, 5000, 6000]
+    found = outages(tmp_path, "x", times_ms, retry_wait_ms=0, no_quorum_ms=times_ms)
+    assert [*map(numbers, answer_notes(found))] == [[4000, 4], [2]]
