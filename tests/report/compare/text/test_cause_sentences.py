@@ -74,6 +74,20 @@ def test_a_resource_that_is_as_busy_under_the_winner_is_no_cause(run):
     assert re.findall(r"\d+", text) == ["20"]
 
 
+@pytest.mark.parametrize(
+    ("loser", "rate", "is_named"),
+    [
+        (split("b", 130, detour_ms=30), 0, False),
+        (split("b", 115, other=15), 0, False),
+        (split("b", 100, other=30), 0, True),
+        (split("b", 130, detour_ms=30), 500, True),
+    ],
+)
+def test_distance_does_not_explain_a_saturated_closed_loop(run, loser, rate, is_named):
+    run.manifest = run.manifest | {"workload": run.manifest["workload"] | {"rate": rate}}
+    assert bool(explained(run, split("a", 100), loser._replace(utilisation=0.999))) == is_named
+
+
 def test_parts_that_are_not_those_of_the_printed_value_explain_nothing(run):
     assert explained(run, split("a", 100), split("b", 130), measured={"b": 150}) == []
 
