@@ -41,6 +41,14 @@ def with_cities(faults: Frame, places: Places, with_codes: bool = False) -> Fram
     return faults.assign(target=faults["target"].map(rename, na_action="ignore")) if len(faults) else faults
 
 
+def shown_faults(run: ComparisonFolder) -> Frame:
+    """Like ``with_cities``, but end lasting faults with the load, because each run drains for a different time."""
+    faults = with_cities(run.faults, Places(run.recorded))
+    end_ms = 1000 * run.recorded.scenario.duration
+    is_lasting = faults["start_ms"].lt(end_ms) & faults["end_ms"].gt(end_ms)
+    return faults.assign(end_ms=faults["end_ms"].mask(is_lasting, end_ms))
+
+
 def shade(axes: Any, faults: Frame) -> None:
     """Shade each fault's interval, with opacity proportional to the number of runs that had it."""
     rows = occurrences(faults)

@@ -13,7 +13,7 @@ from consensus_bench.report.common.drawing.style import PANEL, drawing, figure_i
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.common.drawing.wrapping import wrapped
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.outcomes.faults import shade
+from consensus_bench.report.common.outcomes.faults import shade, shown_faults
 from consensus_bench.report.load import ComparisonFolder
 
 if TYPE_CHECKING:
@@ -75,6 +75,6 @@ def _chart(axes: Any, run: ComparisonFolder, metric: str, site: str) -> None:
     # All sites of a metric share one scale.
     axes.update_datalim([(0, samples["value"].min()), (run.recorded.scenario.duration, samples["value"].max())])
     if len(run.faults):
-        shade(axes, run.faults[run.faults["seed"] == seed])
+        shade(axes, shown_faults(run)[run.faults["seed"] == seed])
     axes.set_title(textwrap.shorten(site, 40), loc="left", fontsize="medium")
     axes.set(xlabel="simulated time, s", ylabel=wrapped(metric, 30, max_lines=3))

@@ -9,7 +9,7 @@ from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.report.common.drawing.colours import Looks
 from consensus_bench.report.common.drawing.style import BOUND, figure_inches, legend_above, subplots
 from consensus_bench.report.common.formatting import Places, display_name
-from consensus_bench.report.common.outcomes.faults import FAULT, shade
+from consensus_bench.report.common.outcomes.faults import FAULT, shade, shown_faults
 from consensus_bench.report.common.pages.page import Table, latency_cell
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
@@ -46,7 +46,7 @@ def latency_timeline(run: ComparisonFolder) -> Figure:
             means = by_site[site].groupby("time_s")["ms"].mean()
             axes.plot(means.index, means, color=looks.colour(site), lw=1.3, label=city(site))
         if len(run.faults):
-            faults = run.faults[run.faults["protocol"] == protocol]
+            faults = shown_faults(run)[run.faults["protocol"] == protocol]
             shade(axes, faults)
             for start_ms in faults["start_ms"].unique()[:_BINS]:
                 axes.axvline(start_ms / 1000, color=FAULT, lw=0.6)
