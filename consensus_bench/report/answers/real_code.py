@@ -13,6 +13,8 @@ from consensus_bench.report.memo import remembered
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.simulation.faults.targets import parse_selector
 
+LATENCY_CAVEAT: Final = "This EPaxos is a best case; the preset epaxos-imdea models real code."
+FAILOVER_CAVEAT: Final = "In three real EPaxos implementations, a stalled hot key could stop other keys."
 _STALLING_WRITES: Final = 15
 """The writes to one key per quorum round trip from which the published order stalls: 140/s at the default sites."""
 _REGION_MS: Final = 3
@@ -33,7 +35,7 @@ def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ..
     """Name the model of real code if the best case of EPaxos is among the ``winners``."""
     if not any(_is_epaxos(manifest, name) for name in best_cases(manifest, winners)):
         return ()
-    return ("This EPaxos is a best case; the preset epaxos-imdea models real code.",)
+    return (LATENCY_CAVEAT,)
 
 
 def throughput_caveats(run: ComparisonFolder, *decisions: Decision) -> tuple[str, ...]:
@@ -70,7 +72,7 @@ def failover_caveats(manifest: Manifest, decision: Decision) -> tuple[str, ...]:
     serving = [name for name, ms in decision.values["median"].items() if not ms]
     if manifest.live or not has_conflicts or not any(_is_epaxos(manifest, name) for name in serving):
         return ()
-    return ("In three real EPaxos implementations, a stalled hot key could stop other keys.",)
+    return (FAILOVER_CAVEAT,)
 
 
 def leader_disk_caveats(manifest: Manifest, decision: Decision, faults: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:

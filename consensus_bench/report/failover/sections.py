@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.report.answers.real_code import FAILOVER_CAVEAT
 from consensus_bench.report.common.drawing.style import PANEL, drawing, save
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.noisy_tails import legend_for
@@ -127,7 +128,7 @@ def _opening(run: FailoverResults) -> Section:
     section = replace(brief.opening(), result="", text=legend_for(brief.table.rows), headline=[brief.table])
     section.cards = [_card(run, fault) for fault in concluded_faults(run)]
     section.setup.append(safety_verdict(run))
-    if not any(fault_answer(run, fault).caveats for fault in concluded_faults(run)):
+    if not any(FAILOVER_CAVEAT in fault_answer(run, fault).caveats for fault in concluded_faults(run)):
         section.setup += failover_best_case(run.recorded)
     return section
 

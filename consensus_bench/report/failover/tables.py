@@ -32,7 +32,7 @@ METRICS: Final = {
     "recovered": "time until throughput reached 90 % of its pre-fault or final level, whichever is lower",
 }
 AFTER: Final = "after"
-"""The heading for median throughput after recovery, as a share of throughput before the fault."""
+"""The heading for mean throughput after recovery, as a share of mean throughput before the fault."""
 COLUMNS: Final = ("median_ms", "p99_ms", "worst_ms")
 _SHARES: Final = dict(zip(COLUMNS, (0.5, 0.99, 1.0), strict=True))
 MIN_TRIALS_FOR_P99: Final = 100
@@ -62,8 +62,7 @@ def rows_of(run: FailoverResults, fault: str, columns: Sequence[str] = COLUMNS) 
             rows.append([protocol, run.without_trials(protocol), *[""] * len(metrics_of(run))])
             continue
         cells = [_phase_cell(run, fault, protocol, selected, metric, columns) for metric in metrics_of(run)]
-        active = outages[(outages["protocol"] == protocol) & (outages["before_ops"] > 0)]
-        rows.append([protocol, *cells, _relative_throughput(active)])
+        rows.append([protocol, *cells, _relative_throughput(outages[outages["protocol"] == protocol])])
     return rows
 
 
@@ -102,11 +101,11 @@ def _gap(ms: float) -> str:
     return number(ms, 0, infinite=downtime(math.inf))
 
 
-def _relative_throughput(active: Frame) -> str:
-    if not len(active):
+def _relative_throughput(outages: Frame) -> str:
+    before, after = outages["before_ops"], outages["after_ops"]
+    if not before.any():
         return "no response"
-    shares = active["after_ops"] / active["before_ops"]
-    return TOO_SHORT if shares.isna().mean() > 0.5 else f"{shares.median():.0%}"
+    return TOO_SHORT if after.isna().mean() > 0.5 else f"{after.mean() / before.mean():.0%}"
 
 
 def impact_tables(run: FailoverResults, fault: str) -> list[Table]:

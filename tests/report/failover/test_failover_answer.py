@@ -20,7 +20,9 @@ from consensus_bench.report.failover.conclusions import (
     client_timeout_cause,
 )
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.failover.sections import print_failover
+from consensus_bench.report.failover.sections import _opening, print_failover
+from consensus_bench.report.failover.tables import rows_of
+from consensus_bench.report.memo import remembering
 from consensus_bench.report.player.stored import read_scenes
 from consensus_bench.report.winners.downtime import decide_downtime
 
@@ -187,3 +189,19 @@ def test_the_client_timeout_counts_alike_with_and_without_a_leader(tmp_path: Pat
     consensus_bench.failover(**SMALL | given, conflict=0, rate=20, out=tmp_path)
     [answer] = answers(FailoverResults(tmp_path))
     assert (answer.decision.left_out, answer.winners) == (dict.fromkeys(unranked, "client timeout"), winners)
+
+
+@remembering()
+def test_a_caveat_on_the_disk_does_not_replace_that_on_the_failover_times(crashed, monkeypatch) -> None:
+    monkeypatch.setattr("consensus_bench.report.failover.conclusions.leader_disk_caveats", lambda *_: ("Disk.",))
+    assert "best case" in _opening(FailoverResults(crashed)).setup[-1]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "share"),
+    [([10, 10, 40], [15, 15, 15], "75%"), ([0, 30, 30], [10, 30, None], "100%"), ([0, 0, 0], [1, 1, 1], "no response")],
+)
+def test_the_throughput_after_recovery_is_a_ratio_of_means(crashed, before, after, share) -> None:
+    run = FailoverResults(crashed)
+    run.outages = run.outages.query("site == 'ALL'").assign(before_ops=before, after_ops=after)
+    assert rows_of(run, "crash-leader")[0][-1] == share
