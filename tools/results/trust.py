@@ -8,6 +8,7 @@ from statistics import mean
 from typing import Final
 
 from consensus_bench.experiments.config.scenario import DEFAULT_TOPOLOGY
+from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.reproduce.report import Reproduction
 from consensus_bench.topology import load_topology
 from tools.results import etcd_load
@@ -16,7 +17,6 @@ from tools.results.pages import RESULTS, table
 
 _CLOSE: Final = 0.1
 _NEARBY_MS: Final = 40
-_PROTOCOLS: Final = ("Multi-Paxos", "Raft", "EPaxos")
 
 
 def _factors(errors: Iterable[float | None]) -> list[float]:
@@ -62,25 +62,32 @@ def _worst(run: Reproduction, experiment: str, case: str = "") -> str:
     return f"up to {max(_factors(errors)):.2g}"
 
 
+def _preset_downtimes() -> str:
+    """Give the median downtimes of the two Raft libraries in the default regions, in seconds."""
+    medians_ms = {row["protocol"]: float(row["downtime_p50_ms"]) for row in read_csv(RESULTS / "failover/presets.csv")}
+    return " and ".join(f"{medians_ms[name] / 1000:.1f}" for name in ("raft-etcd", "raft-hashicorp"))
+
+
 def trust_section() -> str:
     """Return the README's table, and its paragraph on EPaxos."""
     run = Reproduction(RESULTS / "reproduce")
     errors = errors_by_protocol()
     leaders = close_count(errors["Raft", "Latency"] + errors["Multi-Paxos", "Latency"])
-    throughputs = [error for protocol in _PROTOCOLS for error in errors[protocol, "Throughput"]]
+    research = errors["Multi-Paxos", "Throughput"] + errors["EPaxos", "Throughput"]
     replicant = _worst(run, "independent-failover", "Multi-Paxos, Replicant")
     summerset = _worst(run, "independent-failover", "EPaxos, Summerset")
 
     rows = [
         (
             "Latency of Raft and Multi-Paxos",
-            "High, below half of the maximum throughput",
-            f"{leaders}. Near its maximum, Jetpack's Raft took {_worst(run, 'raft-aws-tail')} times as long.",
+            "High between distant regions, at moderate load",
+            f"{leaders}. Near saturation, Jetpack's Raft took {_worst(run, 'raft-aws-tail')} times as long.",
         ),
         (
             "Latency of EPaxos",
-            "A best case by default",
-            f"With options that imitate real code, {close_count(errors['EPaxos', 'Latency'])}.",
+            "Optimistic",
+            "In its [authors' code](docs/leaderless.md#real-code-is-slower), its mean was only "
+            f"{100 * authors_lead(run):.0f} % below a leader's.",
         ),
         (
             "Latency between nearby regions",
@@ -89,30 +96,33 @@ def trust_section() -> str:
         ),
         (
             "Latency within one region",
-            "Fair for the mean, low for the p99",
+            "Fair for the mean; do not use the p99",
             f"With busy disks, etcd's mean was {factor_range(etcd_load.errors(etcd_load.ETCD))} times as long. "
             "Real p99s are higher, because we model no process pauses.",
         ),
         (
             "Failover of Raft",
-            "Fair with your system's [preset](docs/options.md#presets); the findings use plain Raft",
-            f"etcd and hashicorp/raft were down {factor_range(preset_errors()['Failover'])} times as long.",
+            "Fair",
+            f"etcd and hashicorp/raft were down {factor_range(preset_errors()['Failover'])} times as long as their "
+            f"[presets](docs/options.md#presets), which predict {_preset_downtimes()} s for the crash above.",
         ),
         (
             "Failover of Multi-Paxos and EPaxos",
             "Low: a best case",
-            f"Replicant's Multi-Paxos was down {replicant} times as long, and Summerset's EPaxos {summerset} times.",
+            f"Replicant's Multi-Paxos was down {replicant} times as long. "
+            f"Under conflicts, Summerset's EPaxos stopped all keys, for {summerset} times as long.",
         ),
         (
             "Throughput",
-            "Low: too rough to size a cluster",
-            f"etcd, LogCabin and research code reached {factor_range(throughputs)} times as much.",
+            "Low, also for the ranking",
+            f"etcd and LogCabin reached {factor_range(errors['Raft', 'Throughput'])} times as much, "
+            f"and research code {factor_range(research)} times.",
         ),
     ]
     epaxos = (
-        "**Expect less from a real EPaxos.** The findings use our own, improved version, which has no real code to "
-        "validate it. In its [authors' code](docs/leaderless.md#real-code-is-slower), EPaxos' mean is only "
-        f"{100 * authors_lead(run):.0f} % below a leader's."
+        "**Our improved EPaxos is a best case, and is not validated.** "
+        "For the latency of variants that imitate real code, "
+        f"{close_count(errors['EPaxos', 'Latency'])}."
     )
     header = ("Result", "Trust", "Reality against the simulation")
     return f"{table(header, rows, texts=3)}\n\n{epaxos}"
