@@ -104,7 +104,7 @@ def trust_section() -> str:
             "Failover of Raft",
             "Fair",
             f"etcd and hashicorp/raft were down {factor_range(preset_errors()['Failover'])} times as long as their "
-            f"[presets](docs/options.md#presets), which predict {_preset_downtimes()} s for the crash above.",
+            f"[presets](docs/options.md#presets), which predict {_preset_downtimes()} s here, with prompt retries.",
         ),
         (
             "Failover of Multi-Paxos and EPaxos",
