@@ -8,7 +8,6 @@ from statistics import mean
 from typing import Final
 
 from consensus_bench.experiments.config.scenario import DEFAULT_TOPOLOGY
-from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.reproduce.report import Reproduction
 from consensus_bench.topology import load_topology
 from tools.results import etcd_load
@@ -17,6 +16,7 @@ from tools.results.pages import RESULTS, table
 
 _CLOSE: Final = 0.1
 _NEARBY_MS: Final = 40
+_PROTOCOLS: Final = ("Multi-Paxos", "Raft", "EPaxos")
 
 
 def _factors(errors: Iterable[float | None]) -> list[float]:
@@ -62,18 +62,12 @@ def _worst(run: Reproduction, experiment: str, case: str = "") -> str:
     return f"up to {max(_factors(errors)):.2g}"
 
 
-def _preset_downtimes() -> str:
-    """Give the median downtimes of the two Raft libraries in the default regions, in seconds."""
-    medians_ms = {row["protocol"]: float(row["downtime_p50_ms"]) for row in read_csv(RESULTS / "failover/presets.csv")}
-    return " and ".join(f"{medians_ms[name] / 1000:.1f}" for name in ("raft-etcd", "raft-hashicorp"))
-
-
 def trust_section() -> str:
     """Return the README's table, and its paragraph on EPaxos."""
     run = Reproduction(RESULTS / "reproduce")
     errors = errors_by_protocol()
     leaders = close_count(errors["Raft", "Latency"] + errors["Multi-Paxos", "Latency"])
-    research = errors["Multi-Paxos", "Throughput"] + errors["EPaxos", "Throughput"]
+    throughputs = [error for protocol in _PROTOCOLS for error in errors[protocol, "Throughput"]]
     replicant = _worst(run, "independent-failover", "Multi-Paxos, Replicant")
     summerset = _worst(run, "independent-failover", "EPaxos, Summerset")
 
@@ -86,8 +80,8 @@ def trust_section() -> str:
         (
             "Latency of EPaxos",
             "Optimistic",
-            "In its [authors' code](docs/leaderless.md#real-code-is-slower), its mean was only "
-            f"{100 * authors_lead(run):.0f} % below a leader's.",
+            "In the findings' setup, its [authors' code](docs/leaderless.md#real-code-is-slower) led by only "
+            f"{100 * authors_lead(run):.0f} %.",
         ),
         (
             "Latency between nearby regions",
@@ -104,25 +98,23 @@ def trust_section() -> str:
             "Failover of Raft",
             "Fair",
             f"etcd and hashicorp/raft were down {factor_range(preset_errors()['Failover'])} times as long as their "
-            f"[presets](docs/options.md#presets), which predict {_preset_downtimes()} s here, with prompt retries.",
+            "simulated [presets](docs/options.md#presets).",
         ),
         (
             "Failover of Multi-Paxos and EPaxos",
             "Low: a best case",
             f"Replicant's Multi-Paxos was down {replicant} times as long. "
-            f"Under conflicts, Summerset's EPaxos stopped all keys, for {summerset} times as long.",
+            f"Under conflicts, Summerset's EPaxos stalled {summerset} times as long, and on all keys.",
         ),
         (
             "Throughput",
-            "Low, also for the ranking",
-            f"etcd and LogCabin reached {factor_range(errors['Raft', 'Throughput'])} times as much, "
-            f"and research code {factor_range(research)} times.",
+            "Low, also for the ranking: CPU costs vary by implementation",
+            f"etcd, LogCabin and research code reached {factor_range(throughputs)} times as much.",
         ),
     ]
     epaxos = (
-        "**Our improved EPaxos is a best case, and is not validated.** "
-        "For the latency of variants that imitate real code, "
-        f"{close_count(errors['EPaxos', 'Latency'])}."
+        "No real code validates the findings' improved EPaxos. Other options imitate real EPaxos code; for their "
+        f"latency, {close_count(errors['EPaxos', 'Latency'])}."
     )
     header = ("Result", "Trust", "Reality against the simulation")
     return f"{table(header, rows, texts=3)}\n\n{epaxos}"
