@@ -69,6 +69,13 @@ def test_the_largest_parts_of_the_gap_are_named(run, loser, words, numbers):
     assert re.findall(r"\d+", text) == numbers
 
 
+@pytest.mark.parametrize("winner", [split("a", 100, other=12), split("a", 100, 12)])
+def test_a_saved_trip_less_the_winners_costs_is_its_lead(run, winner):
+    [text] = explained(run, winner, split("b", 130, detour_ms=50))
+    saved_ms, *costs_ms = map(int, re.findall(r"\d+", text))
+    assert saved_ms - sum(costs_ms) == 130 - 112
+
+
 def test_a_resource_that_is_as_busy_under_the_winner_is_no_cause(run):
     [text] = explained(run, split("a", 100, **BUSY), split("b", 100, other=20, **BUSY))
     assert re.findall(r"\d+", text) == ["20"]
