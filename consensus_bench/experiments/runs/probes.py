@@ -70,10 +70,14 @@ class Probe(msgspec.Struct, frozen=True):
         return max(usage.limiting(name) for usage in self.numbers.usage for name in ("link", "tcp_window"))
 
     @property
+    def fullest_of_all_links(self) -> float:
+        """Like ``fullest_link``, but also among the links to replicas that may lag."""
+        return max(max(usage.link, usage.tcp_window) for usage in self.numbers.usage)
+
+    @property
     def sheds_replicas(self) -> bool:
         """Whether a NIC is busiest, but a link to a replica that may lag fills before it, and so relieves it."""
-        fullest_link = max(max(usage.link, usage.tcp_window) for usage in self.numbers.usage)
-        return self.utilization == max(usage.network_card for usage in self.numbers.usage) < fullest_link
+        return self.utilization == max(usage.network_card for usage in self.numbers.usage) < self.fullest_of_all_links
 
     @property
     def competes_with_catch_up(self) -> bool:

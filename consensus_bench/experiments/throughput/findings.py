@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.config.run_list import Run, two_digits
 from consensus_bench.experiments.runs.measure import Result
-from consensus_bench.experiments.runs.probes import Probe
+from consensus_bench.experiments.runs.probes import FULL, Probe
 from consensus_bench.experiments.throughput.causes import NETWORK, TCP_WINDOW, explained, last_leader
 from consensus_bench.experiments.throughput.hot_key import STEP, KeyCheck, lowest_collapse
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
@@ -150,7 +150,11 @@ class Findings:
         settings = search.settings(rate, operations=_LAG_OPERATIONS)
         key = f"lag-{search.probe_key(len(self.runs))}"
         probe = self._execute(Run(key, "capacity", search.entry.label, search.seed, rate, settings, 0), 1.0)
-        return not self.lagging(probe)
+
+        # Behind a slightly overloaded link, the lag grows too slowly to show in a probe.
+        has_stopped_replica = self.survey is not None and bool(_falling_behind(self.survey))
+        fills_link = probe.fullest_of_all_links >= FULL and not has_stopped_replica
+        return not (fills_link or self.lagging(probe))
 
     @property
     def is_limited_by_key(self) -> bool:

@@ -104,6 +104,17 @@ def test_the_load_at_which_all_keep_up_is_below_the_maximum():
     assert found.capacity.ops == pytest.approx(6250) and 6250 / 1.1 < found.keep_up_ops <= 6250
 
 
+@pytest.mark.parametrize("link", ["link", "tcp_window"])
+def test_nobody_keeps_up_behind_a_full_link_although_the_lag_shows_later(link):
+    def with_narrow_link(run):
+        result = Model(lag_ops=2400)(run)
+        usage = [replace(each, **{link: run.level / 2000}, for_quorum={link: 0}) for each in result.numbers.usage]
+        return replace(result, numbers=replace(result.numbers, usage=usage))
+
+    [search] = searches(prepare(make_throughput(ROUND | {"load_rates": []})))
+    assert 1750 < Findings(replace(search, checks_lag=True), with_narrow_link).keep_up_ops < 2000
+
+
 @pytest.mark.usefixtures("unedited_checkout")
 @pytest.mark.parametrize("faults", [[], ["crash:A@0"]])
 def test_the_command_averages_its_seeds_and_sweeps_the_given_loads(faults, monkeypatch, tmp_path):
