@@ -10,6 +10,7 @@ from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
 from consensus_bench.report.answers.downtime import span_of
 from consensus_bench.report.common.formatting import joined
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
 from consensus_bench.report.common.pages.page import latency_cell
 from consensus_bench.report.winners.decision import Decision, gap
@@ -31,6 +32,8 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
         if not winners:
             return "No clear winner: the most available protocol does not keep up."
         return f"{with_verb(winners, 'has', 'have')} the highest availability (responses within 1 s)."
+    if "load" in decision.values:
+        return f"Not ranked{suffix}: the loads differ."
     if decision.kind == "not ranked":
         return without_ranking(decision, f"mean latency{suffix}", decision.values["mean"], latency_cell)
     if decision.kind == "trade-off":
@@ -88,6 +91,16 @@ def price_of_availability(decision: Decision) -> tuple[str, ...]:
     fastest = min(means, key=means.__getitem__)
     lead = 1 - means[fastest] / winners_ms
     return (f"But {whose([fastest])} mean is {100 * lead:.0f} % lower.",) if lead > SIMILAR else ()
+
+
+def load_notes(decision: Decision) -> tuple[Note, ...]:
+    """If unequal loads prevent a ranking, give a rate that every protocol has served."""
+    overloaded = [name for name, reason in decision.left_out.items() if reason == "higher load"]
+    if not overloaded:
+        return ()
+    least = min(ops for name, ops in decision.values["load"].items() if ops and name not in decision.left_out)
+    fact = f"{with_verb(overloaded, 'is', 'are')} overloaded, but at a higher load."
+    return (Note(fact, f"for equal loads, use --rate {float(f'{least:.3g}'):.9g}."),)
 
 
 def _opening(where: str) -> str:

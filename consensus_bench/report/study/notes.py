@@ -24,10 +24,7 @@ from consensus_bench.report.study.values import StudyValues
 from consensus_bench.report.winners.decision import Reason
 from consensus_bench.topology.matrix import split_zone
 
-_REASONS: Final = {
-    "missed by a fault": MISSED,
-    "saturated": SATURATES,
-}
+_REASONS: Final = {"missed by a fault": MISSED, "saturated": SATURATES}
 _UNLIKE: Final = {
     "stale reads": "reads may be stale",
     "library": "a library runs",

@@ -54,7 +54,7 @@ def lead_sentence(study: StudyValues) -> str:
     led_in = {_best(study, answers[point]) for point in winners}
     without_winner = {point for point, each in answers.items() if each.decision.kind in ("tie", "trade-off")}
     undecided = {*study.points} - winners.keys() - {point for point in without_winner if not study.left_out[point]}
-    clause = study.grid.leads(winners, f"the {led_in.pop()}" if len(led_in) == 1 else "a confirmed win", undecided)
+    clause = study.grid.leads(winners, f"the {led_in.pop()}" if len(led_in) == 1 else "the lead", undecided)
     if sizes := [each.batch_size for maxima in maxima_of(study).values() for each in maxima.values()]:
         clause = f"{batching_condition(sizes)}, {clause}"
 

@@ -36,7 +36,8 @@ def with_tails(study: StudyValues, cells: Mapping[Any, str]) -> tuple[str, dict[
                 key = (*point, name)
                 if centres.get(key, math.inf) < math.inf:
                     mark = "~" if seeds_disagree(by_seed[point][name].values()) else ""
-                    paired[key] = _pair(cells[key], mark + latency_cell(ms) if ms < math.inf else "unbounded") + label
+                    centre = f"~{cells[key]}" if decision.left_out.get(name) == "higher load" else cells[key]
+                    paired[key] = _pair(centre, mark + latency_cell(ms) if ms < math.inf else "unbounded") + label
     return f"Mean / {tails[0]} latency" if study.kind == "study" else f"Median / {tails[0]} election time", paired
 
 

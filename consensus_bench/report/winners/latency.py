@@ -77,6 +77,10 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """The protocols that elect a new leader. Chance picks its site, so the same holds between two of them."""
     client_timeout_ms: float = math.inf
     """If every tail reaches it, that common wait hides the difference between the means, so they do not tie."""
+    loads: Mapping[str, float] = {}
+    """The operations per second, if there are no faults and faster responses raise the load."""
+    lagging: Collection[str] = ()
+    """The protocols under which a replica falls behind that executes its own clients' commands."""
 
     def is_up_to_chance(self, protocol: str, other: str) -> bool:
         """Whether a seed's draws alone can put one of the two far ahead."""
@@ -86,6 +90,13 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
         """Return the protocols that are behind a rival in availability."""
         shares = {name: self.availability[name] for name in rivals_among(self.availability, self.left_out)}
         return [name for name, share in shares.items() if share < max(shares.values()) - MAX_AVAILABILITY_GAP]
+
+    def overloaded_beyond(self, leaders: Collection[str], ms: Mapping[str, float] = {}) -> list[str]:
+        """Return the losers that are overloaded at a clearly higher load than one of the ``leaders`` had to serve."""
+        unbounded = [name for name in ms if math.isinf(ms[name])]
+        overloaded = {*unbounded, *self.lagging, *self.less_available()} - {*leaders, *self.left_out, *self.reelected}
+        least = min((self.loads[name] for name in leaders if name in self.loads), default=math.inf)
+        return [name for name, ops in self.loads.items() if name in overloaded and ops > (1 + SIMILAR) * least]
 
 
 def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) -> Decision:
@@ -98,6 +109,11 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
 
     statistics = [mean, tail] if tail else [mean]
     values = {each.name: {**each.ms} for each in statistics}
+    if overloaded := _losing_by_load(statistics, standing):
+        reasons: dict[str, Reason] = dict.fromkeys(overloaded, "higher load")
+        values["load"] = {**standing.loads}
+        return Decision(kind="not ranked", values=values, left_out={**standing.left_out, **reasons})
+
     orders = {each.name: latency_tiers(each, standing) for each in statistics}
     leaders = {name: close_leaders(tiers, values[name]) for name, tiers in orders.items() if tiers}
     rivals = rivals_among(mean.ms, standing.left_out)
@@ -135,6 +151,15 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
         left_out={**standing.left_out},
         samples=min((len(mean.by_seed[name]) for name in rivals), default=0),
     )
+
+
+def _losing_by_load(statistics: Collection[Latencies], standing: Standing) -> list[str]:
+    """Return the protocols that might not lose in availability or in the ``statistics`` if the loads were equal."""
+    most_available = {*rivals_among(standing.availability, standing.left_out)} - {*standing.less_available()}
+    found = standing.overloaded_beyond(most_available)
+    for each in statistics:
+        found += standing.overloaded_beyond(leaders_in(_measured_tiers(each, standing)), each.ms)
+    return found
 
 
 def _lead_together(tiers: Tiers, mean: Latencies, leaders: Mapping[str, tuple[str, ...]]) -> bool:
@@ -182,6 +207,8 @@ def _by_mean_and_tail(
 
 def availability_tiers(standing: Standing) -> Tiers:
     """Order the protocols by availability. There is no order if the latency of a leader grows, or that of all."""
+    if _losing_by_load((), standing):
+        return ()
     rivals = rivals_among(standing.availability, standing.left_out)
     tiers = separate_tiers(rivals, partial(_is_more_available, standing))
     growing = {*standing.growing}
@@ -213,6 +240,10 @@ def _is_more_available(standing: Standing, protocol: str, other: str) -> bool:
 
 def latency_tiers(statistic: Latencies, standing: Standing) -> Tiers:
     """Order the protocols by one statistic. There is none if its leaders are barred, or for one seed's tail."""
+    return () if _losing_by_load([statistic], standing) else _measured_tiers(statistic, standing)
+
+
+def _measured_tiers(statistic: Latencies, standing: Standing) -> Tiers:
     rivals = rivals_among(statistic.ms, standing.left_out)
     if all(math.isinf(statistic.ms[name]) for name in rivals):
         return ()
@@ -253,7 +284,7 @@ def tail_for(count: float) -> str:
 
 def tail_name(decision: Decision) -> str:
     """Return the percentile that a decision on latency considered, or ""."""
-    return next((name for name in decision.values if name not in ("mean", "availability")), "")
+    return next((name for name in decision.values if name not in ("mean", "availability", "load")), "")
 
 
 def deciding_statistic(decision: Decision) -> str:

@@ -41,6 +41,14 @@ def is_left_to_chance(manifest: Manifest, protocols: Iterable[str], varied: Mapp
     return has_nemesis or (settings.get("leader") == "none" and has_leader)
 
 
+def sets_own_load(manifest: Manifest | None) -> bool:
+    """Whether the run is known to be a closed loop that neither a fault nor a first election disturbs."""
+    if manifest is None or manifest.workload.rate or manifest.workload.keys == "trace":
+        return False
+    scenario = manifest.scenario
+    return not (scenario.faults or scenario.processes or is_left_to_chance(manifest, manifest.protocols))
+
+
 def notable_tolerance(manifest: Manifest) -> dict[str, int]:
     """Return the failures that each protocol tolerates, or nothing if all tolerate a minority of the same voters."""
     minority = (len(manifest.sites) - len(manifest.sites_with("learners")) - 1) // 2

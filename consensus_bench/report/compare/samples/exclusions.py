@@ -6,7 +6,8 @@ import math
 from collections.abc import Collection
 
 from consensus_bench.experiments.metrics.treatment import load_start_s, missed
-from consensus_bench.report.common.outcomes.verdicts import injected_rows, is_left_to_chance
+from consensus_bench.report.common.outcomes.lag import lagging_at_clients
+from consensus_bench.report.common.outcomes.verdicts import injected_rows, is_left_to_chance, sets_own_load
 from consensus_bench.report.compare.samples.stale_reads import is_comparable, stale_protocols
 from consensus_bench.report.compare.samples.summary import overall
 from consensus_bench.report.compare.samples.too_fast import too_fast
@@ -99,6 +100,7 @@ def standing_of(run: ComparisonFolder) -> Standing:
     rows = run.summary
     runs = rows[(rows["site"] == "ALL") & (rows["metric"] == "execute") & (rows["seed"] != "ALL")].set_index("seed")
     by_seed = {name: own["in_time_share"].dropna().to_dict() for name, own in split_by(runs, "protocol").items()}
+    loads = {str(name): float(ops) for name, ops in overall(run)["throughput_ops"].dropna().items()}
     return Standing(
         left_out=reasons | left_out_of(run),
         availability={str(name): float(share) for name, share in shares.items()},
@@ -108,4 +110,12 @@ def standing_of(run: ComparisonFolder) -> Standing:
         by_chance=is_left_to_chance(run.recorded, run.protocols),
         reelected={*run.leader_changes.get("protocol", ())},
         client_timeout_ms=run.recorded.scenario.client_timeout_ms,
+        loads=loads if sets_own_load(run.recorded) else {},
+        lagging=lagging_at_clients(run),
     )
+
+
+def inherited_overload(run: ComparisonFolder) -> Standing:
+    """Return the main runs' overload, if any, for the shorter closed loops. They record neither loads nor lags."""
+    lagging = lagging_at_clients(run)
+    return Standing(loads=standing_of(run).loads, lagging=lagging) if lagging else Standing()
