@@ -9,7 +9,7 @@ from typing import Final
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.ending import longest_rtt_ms
-from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial, shortest_timeout_ms
+from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial, hangs_replica, shortest_timeout_ms
 
 _FEWEST_TRIALS: Final = 30
 _FEWEST_STALLS: Final = 5
@@ -20,10 +20,12 @@ def key_stalls_ms(trial: Trial, cost: FaultImpact) -> dict[str, float]:
     """Return how long a key stopped at each site that kept its replica, and the longest as that of ``ALL``.
 
     A key stopped if committed operations awaited a recovery, which takes longer than the two round trips of an ordinary
-    dependency. Returns nothing with a leader, or if the fault stops no replica.
+    dependency. Returns nothing with a leader, or if every replica can still commit.
     """
     settings = trial.settings
-    if not settings.faults[0].stops or find_protocol(settings.protocol).has_leader:
+    fault = settings.faults[0]
+    loses_replica = fault.stops or (hangs_replica(fault) and bool(cost.fault_sites))
+    if not loses_replica or find_protocol(settings.protocol).has_leader:
         return {}
     least_ms = max(shortest_timeout_ms(settings) / 2, 2 * longest_rtt_ms(settings))
 

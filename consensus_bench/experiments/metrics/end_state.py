@@ -41,7 +41,7 @@ def end_state(
     """
     span_ns = cycle_ns * math.ceil(NS_PER_S / cycle_ns) if cycle_ns else NS_PER_S
     middle_ns = (after.start_ns + after.end_ns) // 2
-    table = _without_lone_retries(table, Window(middle_ns, after.end_ns))
+    table = without_lone_retries(table, Window(middle_ns, after.end_ns))
     last = _latest(table, after.end_ns, span_ns)
 
     earlier = table[due_within(table, before) & (column(table, "answered_ns") < before.end_ns)]
@@ -139,7 +139,7 @@ def drained_ns(table: Table, window: Window) -> int:
     return next((at_ns for at_ns in starts_ns if latency_trend(second_from(at_ns), last) >= 0), last_ns)
 
 
-def _without_lone_retries(table: Table, window: Window) -> Table:
+def without_lone_retries(table: Table, window: Window) -> Table:
     """Leave out the only retry in ``window`` of a client that is otherwise served.
 
     Such a client tries a nearer replica at growing intervals, and the last try may fall at the end of the trial.

@@ -11,7 +11,7 @@ import msgspec
 
 from consensus_bench.experiments.metrics.availability import ending_ns, response_gaps, whole_gaps
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, is_of_kind, prefixed
-from consensus_bench.experiments.metrics.end_state import drained_ns
+from consensus_bench.experiments.metrics.end_state import drained_ns, without_lone_retries
 from consensus_bench.experiments.metrics.latency import (
     NS_PER_MS,
     NS_PER_S,
@@ -94,11 +94,14 @@ class Outage(msgspec.Struct, frozen=True):
     write_downtime_ms: float | None = None
 
 
-def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0, *, drains: bool = False) -> Outage:
+def outage(
+    table: Table, window: Window, fault_ns: int, settled_ns: int = 0, *, drains: bool = False, hangs: bool = False
+) -> Outage:
     """Measure the impact on the operations in ``table`` of a fault at ``fault_ns``, which lies within ``window``.
 
     Latency and throughput after the fault are not measured before ``settled_ns``. If the fault leaves a backlog that
-    ``drains``, they also exclude the operations that queue behind it.
+    ``drains``, they also exclude the operations that queue behind it. If a replica ``hangs`` for good, the latency
+    excludes its clients' ever rarer attempts to return to it.
     """
     import numpy as np
 
@@ -116,7 +119,7 @@ def outage(table: Table, window: Window, fault_ns: int, settled_ns: int = 0, *, 
     else:
         after_ops = throughput(table, steady)
         lower_ops = min(before_ops, after_ops)
-        operations_after = measured(table, steady)
+        operations_after = measured(without_lone_retries(table, steady) if hangs else table, steady)
     means = _means_by_kind(_answered_within(table, before), operations_after)
 
     writes = table[is_of_kind(table, "write")]

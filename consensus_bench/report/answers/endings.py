@@ -79,7 +79,8 @@ def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
         if len(lost := _only_with_elections(own)):
             time = outage_text(median_trial(lost["other_sites_ms"]))
             text = f"{opening}{display_name(name)} lost its leader in {len(lost)} of {len(own)} trials"
-            sentences.append(f"{text}, and was down for {time} at surviving sites; the others had no downtime there.")
+            text += f", and was down for {time} at surviving sites"
+            sentences.append(f"{text}; the other trials had no downtime there.")
 
         stalled, others = _by_stall(own)
         if len(stalled):
@@ -89,7 +90,7 @@ def stall_sentences(trials: Frame, opening: str = "") -> list[str]:
                 usual_ms = median_trial(others["other_sites_ms"])
                 worst_ms = others["other_sites_ms"].max()
                 gap = f"a gap of {outage_text(usual_ms)}" if usual_ms else f"gaps of up to {outage_text(worst_ms)}"
-                text += f"; the others had {gap if worst_ms else 'no downtime'}"
+                text += f"; the other trials had {gap if worst_ms else 'no downtime'}"
             sentences.append(f"{text}.")
     return sentences
 

@@ -196,6 +196,21 @@ def test_a_key_has_stalled_if_it_was_held_for_half_a_timeout(held_ms, stall_ms):
     assert key_stalls_ms(*leaderless(held_ms)) == {"B": stall_ms, "C": 0, "ALL": stall_ms}
 
 
+HANGS = ["pause:A@3", "stalling-disk:A@3", "partition:replicas>A@3"]
+
+
+@pytest.mark.parametrize("fault", [*HANGS, "slow-cpu:A@3"])
+def test_a_replica_that_hangs_stalls_a_key_like_one_that_crashes(fault):
+    assert key_stalls_ms(*leaderless(900, fault=fault)).get("B") == (1000 if fault in HANGS else None)
+
+
+@pytest.mark.parametrize("fault", [*HANGS, "dropping-link:A@3"])
+def test_the_latency_afterwards_omits_only_an_attempt_to_return_to_a_hung_replica(fault):
+    retried = operations([8000], [8920], attempts=2)
+    _, impact = measured(site(0), retried, site(1), site(2), fault=fault)
+    assert impact.outages["A"].after_ms == pytest.approx(100 if fault in HANGS else (40 * 100 + 920) / 41)
+
+
 @pytest.mark.parametrize(
     ("conflict", "stalls", "calm", "needs_more"),
     [(10, 5, 24, True), (10, 5, 25, False), (10, 4, 26, True), (10, 3, 0, False), (9, 4, 6, False)],

@@ -115,8 +115,8 @@ def test_half_of_the_trials_are_not_most(first, second):
 @pytest.mark.parametrize(
     ("usual_ms", "stalled_ms", "ending"),
     [
-        (0, 1900, "for 2.0 s; the others had no downtime."),
-        (1000, 1900, "for 2.0 s; the others had a gap of 1.0 s."),
+        (0, 1900, "for 2.0 s; the other trials had no downtime."),
+        (1000, 1900, "for 2.0 s; the other trials had a gap of 1.0 s."),
         (0, 900, "for 2.0 s."),
         (1500, 1900, None),
     ],

@@ -22,4 +22,4 @@ def test_a_trial_that_ends_in_an_outage_is_not_among_those_without_downtime():
 
 def test_nor_is_one_with_a_short_gap():
     trials = {"protocol": "a", "key_stall_ms": [1900, 0, 0], "other_sites_ms": [1900, 0, 490]}
-    assert stall_sentences(pd.DataFrame(trials))[0].endswith("the others had gaps of up to 0.49 s.")
+    assert stall_sentences(pd.DataFrame(trials))[0].endswith("the other trials had gaps of up to 0.49 s.")
