@@ -135,6 +135,8 @@ def decide_latency(mean: Latencies, tail: Latencies | None, standing: Standing) 
         kind, winners = _by_mean_and_tail(mean, tail, rivals, orders)
         losers = [name for name in rivals if name not in winners]
         tiers = (winners, *separate_tiers(losers, partial(_is_faster, mean, standing))) if winners else (tuple(rivals),)
+        if kind == "uncertain" and len(leaders_in(orders["mean"])) > 1:  # one of them also has the lowest tail
+            tiers = orders["mean"]
         if not any(leaders.values()) or (winners and not _lead_together(tiers, mean, leaders)):
             kind = "uncertain"
 

@@ -258,4 +258,5 @@ def test_a_protocol_that_is_ahead_in_spite_of_its_client_timeout_is_ranked(x_ms,
 def test_there_is_no_trade_off_if_one_protocol_is_best_in_both(mean, kind):
     means = statistic("mean", a=[mean] * 2, b=[71] * 2, c=[105] * 2)
     tails = statistic("p99", a=[124] * 2, b=[170, 200], c=[128] * 2)
-    assert decide_latency(means, tails, Standing()).kind == kind
+    decision = decide_latency(means, tails, Standing())
+    assert (decision.kind, decision.contenders) == (kind, ("a", "b") if kind == "uncertain" else ())
