@@ -137,7 +137,7 @@ execute until another replica has timed out (1 to 2 s) and recovered the unfinis
 
 {conflicts}
 
-The higher the conflict rate, the more often a crash stalls every site for about an election timeout.
+With many conflicts, a crash can stall every site for about an election timeout.
 """
 
 
