@@ -80,8 +80,8 @@ def trust_section() -> str:
         (
             "Latency of EPaxos",
             "Optimistic",
-            "In the findings' setup, its [authors' code](docs/leaderless.md#real-code-is-slower) led by only "
-            f"{100 * authors_lead(run):.0f} %.",
+            "In its [authors' code](docs/leaderless.md#real-code-is-slower), the lead in the mean "
+            f"shrinks to {100 * authors_lead(run):.0f} %.",
         ),
         (
             "Latency between nearby regions",
