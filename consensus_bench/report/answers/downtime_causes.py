@@ -89,24 +89,24 @@ def timed_out_at(rows: Frame, protocols: Sequence[str], timeout_ms: float) -> li
     return [name for name in protocols if name in found]
 
 
-def timeout_waits(fault_site: Frame, protocols: Sequence[str], timeout_ms: float, *, is_varied: bool = False) -> str:
-    """Say if the clients of the faulty replica wait for their timeout. Omit its value if it ``is_varied``."""
+def timeout_waits(fault_site: Frame, protocols: Sequence[str], timeout_ms: float) -> str:
+    """Say if the clients of the faulty replica wait for their timeout."""
     own = timed_out_at(fault_site, protocols, timeout_ms)
     if not own:
         return ""
 
-    wait = _timeout_effect(fault_site[fault_site["protocol"].isin(own)], timeout_ms, is_varied)
+    wait = _timeout_effect(fault_site[fault_site["protocol"].isin(own)], timeout_ms)
     some = "" if len(own) == fault_site["protocol"].nunique() else f" under {names_of(own)}"
     return condition(f"Clients of the faulty replica{some} {wait}.")
 
 
-def _timeout_effect(rows: Frame, timeout_ms: float, is_varied: bool) -> str:
+def _timeout_effect(rows: Frame, timeout_ms: float) -> str:
     """An earlier retry can also shorten an outage that ends before the timeout, as when the replica restarts."""
     measure, _ = outage_measure(rows)
     shortest_ms = worst_per_trial(rows, measure).groupby("protocol")[measure].agg(median_trial).min()
     if has_measured_causes(rows) and shortest_ms < _NEARLY * timeout_ms:
         return "recover sooner with a shorter client timeout"
-    return "wait for the client timeout" + ("" if is_varied else f" of {timeout_ms / 1000:g} s")
+    return f"wait for the client timeout of {timeout_ms / 1000:g} s"
 
 
 def timeout_tails(trials: Frame, timeout_ms: float) -> list[str]:

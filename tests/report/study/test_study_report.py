@@ -689,10 +689,10 @@ def outages(folder, key, values, **columns):
     return study(folder, "failover", " ".join(rows), [*rows.itertuples(index=False)])
 
 
-@pytest.mark.parametrize(("key", "named"), [("client_timeout_ms", []), ("x", [3])])
-def test_the_waits_for_the_client_timeout_share_a_note(key, named, tmp_path):
+@pytest.mark.parametrize(("key", "named"), [("client_timeout_ms", [3, 4]), ("x", [3])])
+def test_each_client_timeout_has_one_note(key, named, tmp_path):
     found = outages(tmp_path, key, [3000, 4000], retry_wait_ms=2500, no_quorum_ms=0)
-    assert [*map(numbers, answer_notes(found))] == [named]
+    assert [numbers(note)[-1] for note in answer_notes(found)] == named
 
 
 def test_omitted_conditions_are_counted(tmp_path, monkeypatch):
