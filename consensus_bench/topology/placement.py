@@ -142,13 +142,20 @@ class Search(msgspec.Struct, frozen=True):
     ``best`` ranks the top deployments of each protocol family by the objective. ``front`` is each family's Pareto front
     over four metrics: the objective, the objective after a failure, the mean latency and the slowest site's latency.
     Both lists start with the recommended deployment (docs/planning.md). ``by_size`` has each family's best deployment
-    of each number of voters that can meet the constraints.
+    of each number of voters that can meet the constraints. ``considered_by_family`` counts the deployments of the
+    families in ``best``.
     """
 
     best: list[Deployment]
     front: list[Deployment]
     considered: int
     by_size: list[Deployment] = []
+    considered_by_family: dict[tuple[str, ...], int] = {}
+
+    @property
+    def ranked(self) -> int:
+        """The number of deployments among which ``best`` was chosen. ``for_protocols`` can leave some out."""
+        return sum(self.considered_by_family.values()) or self.considered
 
     def choices(self, most: int) -> list[Deployment]:
         """Return up to ``most`` deployments from each protocol family's Pareto front, best first.
@@ -171,7 +178,8 @@ class Search(msgspec.Struct, frozen=True):
             own = [(each, tuple(name for name in each.protocols if name in protocols)) for each in deployments]
             return [msgspec.structs.replace(each, protocols=names) for each, names in own if names]
 
-        return Search(narrowed(self.best), narrowed(self.front), self.considered, narrowed(self.by_size))
+        kept = {family: count for family, count in self.considered_by_family.items() if {*family} & {*protocols}}
+        return Search(narrowed(self.best), narrowed(self.front), self.considered, narrowed(self.by_size), kept)
 
 
 _Found: TypeAlias = tuple[tuple[float, ...], list[str], int | None]
@@ -385,7 +393,7 @@ class Placement:
         best: list[list[Deployment]] = []
         front: list[list[Deployment]] = []
         by_size: list[Deployment] = []
-        considered = 0
+        considered: dict[tuple[str, ...], int] = {}
         counts = len(roles.witnesses), len(roles.learners)
         all_sets = [self._sets(candidates, size, per_region, roles) for size in sizes]
         if not any(sets.size for sets in all_sets):
@@ -407,7 +415,7 @@ class Placement:
             finally:
                 pool.shutdown(cancel_futures=True)
             found = scan.found
-            considered = considered + scan.considered
+            considered[tuple(members)] = scan.considered
             if not found:
                 if math.isinf(farthest_ms):
                     self._refuse_gaps(candidates)
@@ -426,7 +434,7 @@ class Placement:
                 by_size.append(self._recommended(of_size, evaluate))
             best.append(_starting_with(first, [evaluate(*each[1:]) for each in found[:most]])[:most])
             front.append(_starting_with(first, [evaluate(*found[n][1:]) for n in undominated]))
-        return Search(self._merged(best), self._merged(front), considered, by_size)
+        return Search(self._merged(best), self._merged(front), sum(considered.values()), by_size, considered)
 
     def _recommended(self, found: Sequence[_Found], evaluate: Callable[..., Deployment]) -> Deployment:
         """Choose among the ranked ``found``. For each size, try the near-tie that is best after a failure."""

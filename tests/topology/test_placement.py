@@ -295,3 +295,11 @@ def test_a_distant_leader_does_not_win_because_its_crash_is_a_gain():
     best = placement.search(candidates, (3,), ("raft",)).best[0]
     assert (best.mean_ms, best.after_ms) == pytest.approx((84, 91), abs=1)
     assert placement.with_best_leader(("raft",), candidates[:3]).leader != "eu-west-1"
+
+
+def test_a_narrowed_search_ranks_only_the_deployments_of_its_protocols() -> None:
+    """Four regions have four sets of three, each with three possible leaders."""
+    found = Placement(AWS, Demand(users=USERS)).search(SITES[:4], (3,))
+    narrowed = [found.for_protocols(names) for names in (["raft"], ["epaxos"], ["multi-paxos", "raft", "epaxos"])]
+    assert [each.ranked for each in narrowed] == [12, 4, 16]
+    assert {each.considered for each in narrowed} == {16}

@@ -113,7 +113,7 @@ def _choices(plan: Plan) -> list[Deployment]:
 
 def _setup(plan: Plan) -> str:
     """Say what was ranked. The load and the order are named unless they are writes and the mean."""
-    lines = [f"The best of {plan.found.considered:,} deployments on {plan.topology.name}, by network latency"]
+    lines = [f"The best of {plan.found.ranked:,} deployments on {plan.topology.name}, by network latency"]
     lines += _read_condition(plan)
     if plan.objective != "mean" or plan.survive:
         lines.append(f"Ranked by {OBJECTIVES[plan.objective]}{_RANKED_AFTER[plan.survive]}")
