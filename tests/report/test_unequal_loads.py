@@ -115,6 +115,19 @@ def test_a_mean_is_uncertain_if_clients_wait_for_a_lagging_replica(behind, confl
     assert len(circumstances(run)) == len(marked)
 
 
+@pytest.mark.parametrize(
+    ("workload", "is_shared"),
+    [
+        ({"keys": "latest", "inserts": True, "reads": 0.95}, True),
+        ({"keys": "latest", "inserts": True}, False),
+        ({"keys": "zipf"}, True),
+        ({"keys": "zipf", "locality": 100}, False),
+    ],
+)
+def test_a_saved_run_knows_whether_its_sites_share_keys(workload, is_shared):
+    assert Manifest.of(MANIFEST | {"workload": workload}).workload.shares_keys == is_shared
+
+
 def test_a_study_applies_the_rule_to_each_combination(tmp_path):
     cases = product((0, 300), LOADS, ("a", "ALL"))
     rows = [(rate, name, 1, site, "execute", 100.0, SHARES[name], LOADS[name]) for rate, name, site in cases]

@@ -19,6 +19,7 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.experiments.upgrades.scenarios import with_recorded_topology
 from consensus_bench.inputs.notices import table_doubts, with_facts
+from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology.matrix import Location
 
 _DEFAULT: Final = Scenario()
@@ -90,6 +91,12 @@ class RecordedWorkload(msgspec.Struct, frozen=True):
     """The default is the value of the releases that did not record it."""
     locality: float | None = None
     private_keys: int | None = None
+
+    @property
+    def shares_keys(self) -> bool:
+        """See ``Workload.shares_keys``."""
+        settings = {name: getattr(self, name) for name in ("keys", "conflict", "locality", "reads", "inserts")}
+        return Workload(**settings).shares_keys
 
 
 class _Site(msgspec.Struct, frozen=True):

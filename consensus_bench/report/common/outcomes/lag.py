@@ -31,9 +31,7 @@ def lagging_at_clients(run: ComparisonFolder) -> list[str]:
 
 def stranding_clients(run: ComparisonFolder) -> list[str]:
     """Return those of them whose mean grows with the run, because conflicting operations wait for that replica."""
-    workload = run.recorded.workload
-    shares_keys = workload.conflict > 0 if workload.keys == "conflict" else workload.locality != 100
-    return lagging_at_clients(run) if shares_keys and not workload.inserts else []
+    return lagging_at_clients(run) if run.recorded.workload.shares_keys else []
 
 
 def _behind_at_maximum(run: ComparisonFolder) -> list[str]:
