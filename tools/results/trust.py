@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import combinations
 from statistics import mean
-from typing import Final
+from typing import Final, TypeAlias
 
 from consensus_bench.experiments.config.scenario import DEFAULT_TOPOLOGY
 from consensus_bench.reproduce.report import Reproduction
@@ -16,7 +16,9 @@ from tools.results.pages import RESULTS, table
 
 _CLOSE: Final = 0.1
 _NEARBY_MS: Final = 40
-_PROTOCOLS: Final = ("Multi-Paxos", "Raft", "EPaxos")
+
+_Errors: TypeAlias = Mapping[tuple[str, str], list[float | None]]
+_Row: TypeAlias = tuple[str, str, str]
 
 
 def _factors(errors: Iterable[float | None]) -> list[float]:
@@ -57,64 +59,80 @@ def authors_lead(run: Reproduction) -> float:
     return 1 - epaxos_ms / paxos_ms
 
 
+def _case_factors(run: Reproduction, experiment: str, case: str) -> list[float]:
+    return _factors(value.deviation for value in run.of(experiment) if value.case.startswith(case))
+
+
 def _worst(run: Reproduction, experiment: str, case: str = "") -> str:
-    errors = [value.deviation for value in run.of(experiment) if value.case.startswith(case)]
-    return f"up to {max(_factors(errors)):.2g}"
+    return f"up to {max(_case_factors(run, experiment, case)):.2g}"
 
 
-def trust_section() -> str:
-    """Return the README's table, and its paragraph on EPaxos."""
-    run = Reproduction(RESULTS / "reproduce")
-    errors = errors_by_protocol()
+def _latency_rows(run: Reproduction, errors: _Errors) -> list[_Row]:
     leaders = close_count(errors["Raft", "Latency"] + errors["Multi-Paxos", "Latency"])
-    throughputs = [error for protocol in _PROTOCOLS for error in errors[protocol, "Throughput"]]
-    replicant = _worst(run, "independent-failover", "Multi-Paxos, Replicant")
-    summerset = _worst(run, "independent-failover", "EPaxos, Summerset")
-
-    rows = [
+    return [
         (
-            "Latency of Raft and Multi-Paxos",
-            "High between distant regions, at moderate load",
+            "Latency of Raft and Multi-Paxos, distant regions",
+            "**High**, at moderate load",
             f"{leaders}. Near saturation, Jetpack's Raft took {_worst(run, 'raft-aws-tail')} times as long.",
         ),
         (
-            "Latency of EPaxos",
-            "Optimistic",
-            "In its [authors' code](docs/leaderless.md#real-code-is-slower), the lead in the mean "
-            f"shrinks to {100 * authors_lead(run):.0f} %.",
+            "Latency of EPaxos, distant regions",
+            "**Medium**: expect a smaller lead",
+            "In its [authors' code](docs/leaderless.md#real-code-is-slower), the lead in the mean is "
+            f"{100 * authors_lead(run):.0f} %. No real code has our improvements. With options that imitate real code, "
+            f"{close_count(errors['EPaxos', 'Latency'])}.",
         ),
         (
-            "Latency between nearby regions",
-            "Fair; use your own pings",
+            "Latency, nearby regions",
+            "**Medium**: use your own pings",
             f"AWS' round trips took {factor_range(_nearby_errors())} times as long.",
         ),
         (
-            "Latency within one region",
-            "Fair for the mean; do not use the p99",
+            "Latency, one region",
+            "**Medium** for the mean, **low** for the p99",
             f"With busy disks, etcd's mean was {factor_range(etcd_load.errors(etcd_load.ETCD))} times as long. "
-            "Real p99s are higher, because we model no process pauses.",
+            "Real p99s are higher.",
         ),
+    ]
+
+
+def _failover_rows(run: Reproduction) -> list[_Row]:
+    presets = factor_range(preset_errors()["Failover"])
+    replicant = _worst(run, "independent-failover", "Multi-Paxos, Replicant")
+    summerset = _worst(run, "independent-failover", "EPaxos, Summerset")
+    factors = _case_factors(run, "independent-failover", "Multi-Paxos, Summerset")
+    matched = max(abs(factor - 1) for factor in factors)
+    return [
         (
             "Failover of Raft",
-            "Fair",
-            f"etcd and hashicorp/raft were down {factor_range(preset_errors()['Failover'])} times as long as their "
-            "simulated [presets](docs/options.md#presets).",
+            "**Medium**",
+            f"etcd and hashicorp/raft were down {presets} times as long as "
+            "[their simulations](docs/options.md#presets). The default Raft resembles etcd.",
         ),
         (
             "Failover of Multi-Paxos and EPaxos",
-            "Low: a best case",
-            f"Replicant's Multi-Paxos was down {replicant} times as long. "
+            "**Low**: a best case",
+            f"Summerset's Multi-Paxos was within {100 * matched:.0f} %, but Replicant's was down {replicant} times as "
+            "long. "
             f"Under conflicts, Summerset's EPaxos stalled {summerset} times as long, and on all keys.",
         ),
-        (
-            "Throughput",
-            "Low, also for the ranking: CPU costs vary by implementation",
-            f"etcd, LogCabin and research code reached {factor_range(throughputs)} times as much.",
-        ),
     ]
-    epaxos = (
-        "No real code validates the findings' improved EPaxos. Other options imitate real EPaxos code; for their "
-        f"latency, {close_count(errors['EPaxos', 'Latency'])}."
+
+
+def _throughput_row(errors: _Errors) -> _Row:
+    raft, paxos, epaxos = (factor_range(errors[name, "Throughput"]) for name in ("Raft", "Multi-Paxos", "EPaxos"))
+    return (
+        "Throughput",
+        "**Low**: do not rank protocols by it; [calibrate](docs/etcd-capacity.md) before sizing a cluster",
+        f"With mostly fitted CPU costs, etcd and LogCabin (Raft) reached {raft} times as much, "
+        f"Multi-Paxos prototypes {paxos}, and EPaxos prototypes {epaxos}. Uncalibrated runs, like the findings, can be "
+        "further off.",
     )
-    header = ("Result", "Trust", "Reality against the simulation")
-    return f"{table(header, rows, texts=3)}\n\n{epaxos}"
+
+
+def trust_section() -> str:
+    """Return the README's table."""
+    run = Reproduction(RESULTS / "reproduce")
+    errors = errors_by_protocol()
+    rows = [*_latency_rows(run, errors), *_failover_rows(run), _throughput_row(errors)]
+    return table(("Result", "Trust", "Reality against the simulation"), rows, texts=3)
