@@ -150,12 +150,12 @@ class Search(msgspec.Struct, frozen=True):
     front: list[Deployment]
     considered: int
     by_size: list[Deployment] = []
-    considered_by_family: dict[tuple[str, ...], int] = {}
+    considered_by_family: list[tuple[tuple[str, ...], int]] = []
 
     @property
     def ranked(self) -> int:
         """The number of deployments among which ``best`` was chosen. ``for_protocols`` can leave some out."""
-        return sum(self.considered_by_family.values()) or self.considered
+        return sum(count for _, count in self.considered_by_family) or self.considered
 
     def choices(self, most: int) -> list[Deployment]:
         """Return up to ``most`` deployments from each protocol family's Pareto front, best first.
@@ -178,7 +178,7 @@ class Search(msgspec.Struct, frozen=True):
             own = [(each, tuple(name for name in each.protocols if name in protocols)) for each in deployments]
             return [msgspec.structs.replace(each, protocols=names) for each, names in own if names]
 
-        kept = {family: count for family, count in self.considered_by_family.items() if {*family} & {*protocols}}
+        kept = [(family, count) for family, count in self.considered_by_family if {*family} & {*protocols}]
         return Search(narrowed(self.best), narrowed(self.front), self.considered, narrowed(self.by_size), kept)
 
 
@@ -434,7 +434,7 @@ class Placement:
                 by_size.append(self._recommended(of_size, evaluate))
             best.append(_starting_with(first, [evaluate(*each[1:]) for each in found[:most]])[:most])
             front.append(_starting_with(first, [evaluate(*found[n][1:]) for n in undominated]))
-        return Search(self._merged(best), self._merged(front), sum(considered.values()), by_size, considered)
+        return Search(self._merged(best), self._merged(front), sum(considered.values()), by_size, [*considered.items()])
 
     def _recommended(self, found: Sequence[_Found], evaluate: Callable[..., Deployment]) -> Deployment:
         """Choose among the ranked ``found``. For each size, try the near-tie that is best after a failure."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import combinations
 from math import inf
 
+import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -303,3 +304,4 @@ def test_a_narrowed_search_ranks_only_the_deployments_of_its_protocols() -> None
     narrowed = [found.for_protocols(names) for names in (["raft"], ["epaxos"], ["multi-paxos", "raft", "epaxos"])]
     assert [each.ranked for each in narrowed] == [12, 4, 16]
     assert {each.considered for each in narrowed} == {16}
+    assert msgspec.json.decode(msgspec.json.encode(found))["considered"] == 16
