@@ -4,7 +4,7 @@ import pandas as pd
 import pytest
 
 from consensus_bench.reproduce.report import Reproduction
-from tools.results import accuracy, trust
+from tools.results import accuracy, etcd_load, trust
 from tools.results.pages import RESULTS
 
 
@@ -60,6 +60,17 @@ def test_a_protocol_pools_each_prediction_of_a_real_system():
         assert sorted(pooled[protocol, "Failover"]) == pytest.approx(sorted(own["error"]), abs=1e-4)
         assert worst in own.loc[own["error"].abs().idxmax(), "quantity"]
     assert ("Mencius", "Failover") not in pooled
+
+
+@pytest.mark.slow
+def test_the_latencies_between_regions_omit_those_within_one():
+    values = pd.read_csv(RESULTS / "reproduce/reproduce.csv").query("not fitted")
+    zones = values[values["experiment"].eq("etcd-zones") & values["quantity"].str.contains("_ms")]
+    within = [*(zones["simulated"] / zones["published"] - 1), *etcd_load.errors(etcd_load.ETCD)]
+    between = accuracy.wan_latency_errors()["Raft"]
+    assert sorted([*between, *within]) == pytest.approx(
+        sorted(accuracy.errors_by_protocol()["Raft", "Latency"]), abs=1e-4
+    )
 
 
 @pytest.mark.slow

@@ -237,6 +237,15 @@ def errors_by_protocol() -> dict[tuple[str, str], _Errors]:
     return dict(found)
 
 
+def wan_latency_errors() -> dict[str, _Errors]:
+    """Return each protocol's latency errors, without those that were measured within one region."""
+    found = defaultdict(list, Raft=[*_hashicorp_errors(hashicorp.CASES)["Latency"], *_etcd_errors()["Latency"]])
+    for (protocol, _), value in _predictions():
+        if value.category == MEASURED["wan"]:
+            found[protocol].append(value.deviation)
+    return dict(found)
+
+
 def published_latency_medians() -> dict[str, float]:
     """Return each protocol's median size of the latency errors, without this project's own measurements."""
     published = {experiment for experiments in _PUBLISHED.values() for experiment in experiments}

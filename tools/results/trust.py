@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import combinations
 from statistics import mean
 from typing import Final, TypeAlias
@@ -11,13 +11,12 @@ from consensus_bench.experiments.config.scenario import DEFAULT_TOPOLOGY
 from consensus_bench.reproduce.report import Reproduction
 from consensus_bench.topology import load_topology
 from tools.results import etcd_load
-from tools.results.accuracy import errors_by_protocol, preset_errors
+from tools.results.accuracy import errors_by_protocol, preset_errors, wan_latency_errors
 from tools.results.pages import RESULTS, table
 
 _CLOSE: Final = 0.1
 _NEARBY_MS: Final = 40
 
-_Errors: TypeAlias = Mapping[tuple[str, str], list[float | None]]
 _Row: TypeAlias = tuple[str, str, str]
 
 
@@ -67,8 +66,9 @@ def _worst(run: Reproduction, experiment: str, case: str = "") -> str:
     return f"up to {max(_case_factors(run, experiment, case)):.2g}"
 
 
-def _latency_rows(run: Reproduction, errors: _Errors) -> list[_Row]:
-    leaders = close_count(errors["Raft", "Latency"] + errors["Multi-Paxos", "Latency"])
+def _latency_rows(run: Reproduction) -> list[_Row]:
+    errors = wan_latency_errors()
+    leaders = close_count(errors["Raft"] + errors["Multi-Paxos"])
     return [
         (
             "Latency of Raft and Multi-Paxos, distant regions",
@@ -80,7 +80,7 @@ def _latency_rows(run: Reproduction, errors: _Errors) -> list[_Row]:
             "**Medium**: expect a smaller lead",
             "In its [authors' code](docs/leaderless.md#real-code-is-slower), the lead in the mean is "
             f"{100 * authors_lead(run):.0f} %. No real code has our improvements. With options that imitate real code, "
-            f"{close_count(errors['EPaxos', 'Latency'])}.",
+            f"{close_count(errors['EPaxos'])}.",
         ),
         (
             "Latency, nearby regions",
@@ -119,20 +119,19 @@ def _failover_rows(run: Reproduction) -> list[_Row]:
     ]
 
 
-def _throughput_row(errors: _Errors) -> _Row:
+def _throughput_row() -> _Row:
+    errors = errors_by_protocol()
     raft, paxos, epaxos = (factor_range(errors[name, "Throughput"]) for name in ("Raft", "Multi-Paxos", "EPaxos"))
     return (
         "Throughput",
         "**Low**: do not rank protocols by it; [calibrate](docs/etcd-capacity.md) before sizing a cluster",
         f"With mostly fitted CPU costs, etcd and LogCabin (Raft) reached {raft} times as much, "
-        f"Multi-Paxos prototypes {paxos}, and EPaxos prototypes {epaxos}. Uncalibrated runs, like the findings, can be "
-        "further off.",
+        f"Multi-Paxos prototypes {paxos}, and EPaxos prototypes {epaxos}. Other implementations can be further off.",
     )
 
 
 def trust_section() -> str:
     """Return the README's table."""
     run = Reproduction(RESULTS / "reproduce")
-    errors = errors_by_protocol()
-    rows = [*_latency_rows(run, errors), *_failover_rows(run), _throughput_row(errors)]
+    rows = [*_latency_rows(run), *_failover_rows(run), _throughput_row()]
     return table(("Result", "Trust", "Reality against the simulation"), rows, texts=3)
