@@ -17,7 +17,7 @@ from consensus_bench.experiments.runs.tables import read_csv
 from tools.results.pages import RESULTS, table
 
 RUNS: Final = {"multi-paxos": 1000, "raft": 1000, "epaxos": 800}
-"""These take one CPU hour in all. A run of EPaxos takes about three times as long as the others'."""
+"""These take about 90 CPU minutes in all (Intel Xeon). EPaxos' runs take about three times as long as the others'."""
 PAGE: Final = """# Soak of {protocol}
 
 [Randomized fault injection](../../../docs/soak.md) with `consensus-bench soak {protocol} --runs {runs} --seed 1`
