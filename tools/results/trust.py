@@ -77,8 +77,8 @@ def _latency_rows(run: Reproduction) -> list[_Row]:
         ),
         (
             "Latency of EPaxos, distant regions",
-            "**Medium**: expect a smaller lead",
-            "In its [authors' code](docs/leaderless.md#real-code-is-slower), the lead in the mean is "
+            "**Medium**: a best case",
+            "In its [authors' code](docs/leaderless.md#real-code-is-slower), the lead in the mean shrinks to "
             f"{100 * authors_lead(run):.0f} %. No real code has our improvements. With options that imitate real code, "
             f"{close_count(errors['EPaxos'])}.",
         ),
@@ -100,20 +100,19 @@ def _failover_rows(run: Reproduction) -> list[_Row]:
     presets = factor_range(preset_errors()["Failover"])
     replicant = _worst(run, "independent-failover", "Multi-Paxos, Replicant")
     summerset = _worst(run, "independent-failover", "EPaxos, Summerset")
-    factors = _case_factors(run, "independent-failover", "Multi-Paxos, Summerset")
-    matched = max(abs(factor - 1) for factor in factors)
+    paxos_factors = _case_factors(run, "independent-failover", "Multi-Paxos, Summerset")
+    paxos_percent = 100 * max(abs(factor - 1) for factor in paxos_factors)
     return [
         (
             "Failover of Raft",
-            "**Medium**",
-            f"etcd and hashicorp/raft were down {presets} times as long as "
-            "[their simulations](docs/options.md#presets). The default Raft resembles etcd.",
+            "**Medium** with a library's [preset](docs/options.md#presets); otherwise a best case",
+            f"etcd and hashicorp/raft were down {presets} times as long as their presets.",
         ),
         (
             "Failover of Multi-Paxos and EPaxos",
             "**Low**: a best case",
-            f"Summerset's Multi-Paxos was within {100 * matched:.0f} %, but Replicant's was down {replicant} times as "
-            "long. "
+            f"Summerset's Multi-Paxos was within {paxos_percent:.0f} %, "
+            f"but Replicant's was down {replicant} times as long. "
             f"Under conflicts, Summerset's EPaxos stalled {summerset} times as long, and on all keys.",
         ),
     ]
