@@ -27,7 +27,7 @@ def test_a_saved_scenario_has_every_option_and_reads_back_equal(file, capsys):
     data = tomllib.loads(file.read_text())
     saved = [*data["options"]["Raft (a.b)"], *data["defaults"]["Raft (a.b)"]]
     assert sorted(saved) == sorted(find_protocol("raft").options_type.__struct_fields__)
-    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (10, scenario, "")
+    assert (data["version"], load_scenario(file), capsys.readouterr().err) == (11, scenario, "")
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_a_notice_is_printed_before_a_scenario_imports_code(file, capsys):
         ("a." * 100_000 + "a = 1", "nested"),
         ("[" + "a." * 100_000 + "a]", "nested"),
         ("seed = " + "1" * 5000, "not TOML"),
-        ("version = 11\nnew = 1", "version = 11"),
+        ("version = 12\nnew = 1", "version = 12"),
         ("version = true", "version"),
         ("defaults = 1", "a table"),
     ],
