@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import ALL, FaultImpact, cost, trials
+from consensus_bench.experiments.failover.trial import ALL, FaultImpact, cost, run_trial, trials
 from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.simulation.early_end import end_after_recovery
 from consensus_bench.simulation.world import World
@@ -39,6 +39,21 @@ def test_every_measurement_is_that_of_a_shorter_run_and_the_downtime_that_of_a_f
     assert early.duration_s < 10 or (protocol, fault) == ("epaxos", "disk-stall-leader")
     for site in SITES:
         assert downtime_of(early.outages[site]) == downtime_of(full.outages[site])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "ends_early"), [("disk-stall-leader", True), ("deaf-leader", True), ("slow-link:leader,factor=8", False)]
+)
+def test_a_leaderless_trial_waits_only_for_a_slowdown_to_be_noticed(fault, ends_early) -> None:
+    data = {"sites": SITES, "protocols": ["epaxos"], "seeds": 1, "at": 1.5, "duration": DURATION_S, "settle": 2}
+    [trial] = trials(prepare_failover(data | {"faults": [fault], "workload": {"rate": 30}}))
+    early, full = (run_trial(each, lambda: False)[0].cost for each in (trial, replace(trial, settle_s=None)))
+    assert (early.duration_s < DURATION_S) == ends_early
+    assert (early.detect_ms, early.ending) == (full.detect_ms, full.ending)
+    for site in SITES:
+        assert downtime_of(early.outages[site]) == downtime_of(full.outages[site])
+        assert early.outages[site].after_ms == pytest.approx(full.outages[site].after_ms, rel=0.1)
 
 
 @pytest.mark.slow

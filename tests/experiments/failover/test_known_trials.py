@@ -213,9 +213,9 @@ def test_the_latency_afterwards_omits_only_an_attempt_to_return_to_a_hung_replic
 
 @pytest.mark.parametrize(
     ("conflict", "stalls", "calm", "needs_more"),
-    [(10, 5, 24, True), (10, 5, 25, False), (10, 4, 26, True), (10, 3, 0, False), (9, 4, 6, False)],
+    [(10, 5, 24, True), (10, 5, 25, False), (10, 4, 26, False), (10, 3, 0, False), (9, 4, 6, False)],
 )
-def test_a_busy_key_needs_30_trials_and_5_stalls(conflict, stalls, calm, needs_more):
+def test_a_busy_key_needs_30_trials(conflict, stalls, calm, needs_more):
     stalled, unhurt = (leaderless(ms, workload={"conflict": conflict}) for ms in (900, 0))
     assert needs_more_stalls([stalled] * stalls + [unhurt] * calm) is needs_more
 
