@@ -13,7 +13,8 @@ _DECLARED: Final = {"throughput_ops": RATE, "downtime_ms": TIME, "longest_wait_m
 
 def unit_of(column: str) -> str:
     """Return the unit, or "" for a count, a share or a column that is no metric."""
-    return _DECLARED[column].unit if column in _DECLARED else ""
+    declared = _DECLARED.get(column.removeprefix("contended_").removeprefix("private_"))
+    return declared.unit if declared else ""
 
 
 def higher_is_better(column: str) -> bool:

@@ -33,7 +33,7 @@ TRADE_OFF = Claim("trade-off", ("epaxos",), ("raft",))
 
 def write(folder, points, epaxos, seeds=3, **scenario):
     """Write a study of Raft and EPaxos. ``epaxos(point, seed)`` gives the columns in which they differ."""
-    usual = RAFT | {"p50_ms": 100.0, "count": 2000, "in_time_share": 1.0, "throughput_ops": 1.0}
+    usual = RAFT | {"p50_ms": 100.0, "p90_ms": 250.0, "count": 2000, "in_time_share": 1.0, "throughput_ops": 1.0}
     rows = [
         {**point, "protocol": protocol, "seed": seed, "site": site, "metric": "execute"} | usual | own
         for point, seed, site in product(points, range(seeds), ("eu-west-1", "ALL"))
@@ -74,7 +74,8 @@ def study(tmp_path):
         ({"in_time_share": [1.0, 1.0, 0.5]}, 3, Claim("uncertain"), True),
         ({"mean_ms": math.inf, "p99_ms": math.inf}, 3, Claim("win", ("raft",)), True),
         ({"mean_ms": 150, "p99_ms": 200, "in_time_share": 0.9}, 3, Claim("availability", ("raft",)), True),
-        ({"mean_ms": 150, "p99_ms": 200, "count": 333}, 3, Claim("too few operations"), True),
+        ({"mean_ms": 150, "p99_ms": 200, "count": 333}, 3, Claim("win", ("epaxos",)), True),
+        ({"mean_ms": 150, "p90_ms": 400, "count": 333}, 3, TRADE_OFF, True),
     ],
 )
 def test_a_cell_follows_the_scorecards_rule(tmp_path, columns, seeds, claim, confirmed):
@@ -171,20 +172,12 @@ def test_the_map_draws_every_kind_of_claim(tmp_path):
         "tie": {},
         "uncertain": {"p99_ms": 600.0},
         "availability": {"in_time_share": 0.5},
-        "too few operations": {"count": 5},
     }
     assert {*kinds} == {*get_args(get_type_hints(Claim)["kind"])}
     points = [{"x": x, "y": y} for x, y in product((1, 2), kinds)]
     [axes] = verdict_map(write(tmp_path, points, lambda point, _: kinds[point["y"]], seeds=1)).axes
     titles = [text.get_text() for text in axes.texts if text.get_weight() == "bold"]
-    assert titles == [
-        "EPaxos is faster",
-        "Trade-off",
-        "Tie",
-        "Unclear",
-        "Raft is more available",
-        "Too few operations",
-    ]
+    assert titles == ["EPaxos is faster", "Trade-off", "Tie", "Unclear", "Raft is more available"]
 
 
 @pytest.mark.parametrize(("given", "drawn"), [(["300,600", "1000,2000"],) * 2, ([10, 2], [2, 10])])

@@ -1,0 +1,81 @@
+"""Tabulates a study's metrics by client site."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.common.formatting import percent
+from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
+from consensus_bench.report.common.pages.page import MISSING, Table, number
+from consensus_bench.report.frames import Frame, Series, split_by
+from consensus_bench.report.study.measures import AVAILABILITY, FAST_PATH, Measure
+from consensus_bench.report.study.ranking import value_words
+from consensus_bench.report.study.values import StudyValues
+from consensus_bench.report.winners.latency import MIN_SAMPLES
+
+AT_FAULT_SITE: Final = {"other_sites_ms": "downtime_ms", "other_sites_wait_ms": "longest_wait_ms"}
+"""These columns are empty at the fault's site, which has its value in another."""
+_LATENCIES: Final = ("mean_ms", "p99_ms", "read_p50_ms", "write_p50_ms")
+_SHARES: Final = (AVAILABILITY.column, FAST_PATH.column)
+_MAX_COMBINATIONS: Final = 100
+_RANGE_RATIO: Final = 2
+"""A random fault hits a site with only some seeds. Their mean would be a value that the site never has."""
+
+
+def site_tables(study: StudyValues, measure: Measure) -> list[Table]:
+    """Return the table of ``measure`` with a column per client site, if it was measured at several."""
+    rows = _site_rows(study, measure)
+    sites = [*dict.fromkeys(rows.get("site", ()))]
+    if len(sites) < 2 or len(study.points) > _MAX_COMBINATIONS:
+        return []
+
+    has_rivals = len(study.protocols) > 1
+    short = study.too_short(measure)
+    lines = []
+    for case, own in split_by(rows, [*study.keys, "protocol"]).items():
+        labels = [value_words(value, key) for key, value in study.settings_at[case[:-1]].items()]
+        cells = {site: _cell(study, measure, seeds) for site, seeds in own.groupby("site")[measure.column]}
+        if measure.section == "Latency" and case in study.growing:
+            cells = dict.fromkeys(cells, TOO_SHORT if case in short else "saturated")
+        lines.append([*labels, *([case[-1]] if has_rivals else []), *(cells.get(site, MISSING) for site in sites)])
+
+    heads = [*study.shown, *(["protocol"] if has_rivals else [])]
+    title = measure.title.replace(" at surviving sites", "")
+    caption = f"{title} by client site, {study.centre(measure)} over seeds, or their range if it is wide"
+    columns = [*heads, *map(study.places.city, sites)]
+    return [Table(caption, columns, lines, len(heads), collapsed=f"{title} by site")]
+
+
+def _site_rows(study: StudyValues, measure: Measure) -> Frame:
+    """Select the rows in which a client site has a value of ``measure``, from enough operations."""
+    rows = study.results
+    column = measure.column
+    if measure is study.headline and column in AT_FAULT_SITE:
+        rows = rows[study.has_clients].copy()
+        for hit in study.fault_site_trials.values():
+            rows.loc[hit.index, column] = hit[AT_FAULT_SITE[column]]
+    elif study.kind == "study" and measure.metric == "execute" and column in (*_LATENCIES, *_SHARES):
+        rows = rows[rows["metric"] == "execute"]
+    else:
+        return rows[:0]
+
+    if column == "p99_ms" and "count" in rows:
+        samples = rows.groupby([*study.keys, "protocol", "site"])["count"].transform("sum")
+        rows = rows[samples >= MIN_SAMPLES[column]]
+    return rows[rows["site"] != "ALL"].dropna(subset=column)
+
+
+def _cell(study: StudyValues, measure: Measure, seeds: Series) -> str:
+    if measure.column in _SHARES:
+        return percent(seeds.mean())
+
+    def text(ms: float) -> str:
+        if study.kind == "failover":
+            return number(ms, 0, "does not recover")
+        return rounded(ms) if math.isfinite(ms) else "unbounded"
+
+    if seeds.max() > _RANGE_RATIO * seeds.min():
+        return f"{text(seeds.min())} to {text(seeds.max())}"
+    return text(seeds.quantile(0.5, interpolation="lower") if study.kind == "failover" else seeds.mean())
