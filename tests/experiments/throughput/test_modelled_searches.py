@@ -1,7 +1,7 @@
 """Whole searches against a system with known limits. The golden files list every run that they ask for."""
 
 import pytest
-from model_system import ROUND, Model, run_line
+from model_system import ROUND, Model, probe, run_line
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config.resolve import prepare
@@ -156,3 +156,17 @@ def test_heartbeats_take_no_large_share_of_a_slowed_cpu(receive_us, heartbeat_ms
     """At full scale, two replies in 100 ms take 0.1, 0.5 and 4 % of the CPU. Slowed, they take 1, 2 and 4 %."""
     [search] = searches(prepare(make_throughput(ROUND | {"profile": {"base": "zero", "receive_us": receive_us}})))
     assert search.settings(100, slowdown=20).options["heartbeat_ms"] == pytest.approx(heartbeat_ms)
+
+
+def test_a_short_level_that_passes_an_overload_does_not_overrule_a_search_at_full_scale():
+    setup = prepare(make_scenario(ROUND | with_options(batch_size=10, batch_ms=0.1)))
+    [search] = (each for each in scorecard_searches(setup) if each.as_configured)
+
+    def passing_every_level(run):
+        result = Model()(run)
+        return replace(result, numbers=probe(run.level, cpu=0.5).numbers) if run.purpose == "load" else result
+
+    before_sweep = Findings(replace(search, before_sweep=True), Model())
+    found = Findings(search, passing_every_level)
+    assert max(run.level for run in found.runs if run.purpose == "load") > found.capacity.ops
+    assert (found.capacity, found.probes) == (before_sweep.capacity, before_sweep.probes)
