@@ -38,6 +38,7 @@ CHEAP = {
     "report.placement.text.SHOWN": 1,
     "checking.soak.scenarios.MAX_OPERATIONS": 50,
     "checking.soak.schedules.SCHEDULES": 1,
+    "checking.soak.schedules._LATE_READS": 1,
 }
 
 
