@@ -234,6 +234,15 @@ def test_the_rules_for_pending_writes_change_with_version_10(tmp_path, entry, op
     assert getattr(options_in(written(tmp_path, entry, 10)), option)
 
 
+@pytest.mark.parametrize("saved", [False, True], ids=["handwritten", "saved"])
+@pytest.mark.parametrize("entry", ["raft-etcd", f"{OURS}:BorrowsOptions", f"{OURS}:Named+groups"], ids=short)
+def test_the_reads_of_etcd_wait_for_the_disk_since_version_11(tmp_path, entry, saved):
+    keys = {"defaults": {label_of(entry): {"forward_after_sync": True}}} if saved else {}
+    for version in (3, 5, 7, 9, 10):
+        assert not options_in(written(tmp_path, entry, version, **keys)).sync_in_loop
+    assert options_in(written(tmp_path, entry, 11)).sync_in_loop
+
+
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_kind_of_file_keeps_the_wait_of_responses(tmp_path, kind):
     assert not options_in(written(tmp_path, "raft", 9, **KINDS[kind])).respond_on_quorum

@@ -6,6 +6,10 @@ import pandas as pd
 import pytest
 
 import consensus_bench
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs.measure import measure
 
 MODEL, LIBRARY = "raft-etcd", "lib-etcd-raft"
 
@@ -28,6 +32,35 @@ def test_latency_by_site_and_messages_per_operation(library, tmp_path, load, lat
     assert dict(medians[MODEL]) == pytest.approx(dict(medians[LIBRARY]), abs=latency_ms)
     sent = pd.read_csv(tmp_path / "costs.csv").groupby("protocol")["messages_per_commit"].mean()
     assert sent[MODEL] == pytest.approx(sent[LIBRARY], rel=messages)
+
+
+ZONES = ["Frankfurt:3"]
+NEARBY = ["Frankfurt", "London", "Paris"]
+DISTANT = ["Virginia", "Oregon", "Dublin"]
+
+
+def means_ms(protocol, sites, writes_per_fsync, writes, **disk):
+    """Return the mean latencies of as many reads as writes."""
+    rate = 1000 * writes_per_fsync / disk["fsync_ms"]
+    scenario = {
+        "protocols": [protocol], "sites": sites, "profile": disk, "options": {"*": {"reads": "index"}}, "seeds": 1,
+        "workload": {"rate": 2 * rate, "reads": 0.5, "swaps": 0}, "warmup": 0.6, "duration": 0.6 + writes / rate,
+        "load_rates": [], "conflict_levels": [],
+    }  # fmt: skip
+    by_kind = measure(plan(prepare(make_scenario(scenario)))[0])[0].numbers.by_kind
+    return {kind: by_kind[f"{kind}_execute"].mean_ms for kind in ("read", "write")}
+
+
+@pytest.mark.parametrize("sites", [ZONES, NEARBY, DISTANT], ids=["zones", "nearby", "distant"])
+@pytest.mark.parametrize(("fsync_ms", "writes_per_fsync"), [(2, 0.1), (10, 1), (30, 3)])
+def test_reads_and_writes_on_idle_and_busy_disks(library, sites, fsync_ms, writes_per_fsync):
+    expected = means_ms(library(LIBRARY), sites, writes_per_fsync, 400, fsync_ms=fsync_ms)
+    assert means_ms(MODEL, sites, writes_per_fsync, 400, fsync_ms=fsync_ms) == pytest.approx(expected, rel=0.15)
+
+
+def test_constant_fsyncs_do_not_lock_into_a_slower_phase(library):
+    model, expected = (means_ms(each, ZONES, 10, 800, fsync_ms=30, fsync_cv=0) for each in (MODEL, library(LIBRARY)))
+    assert model["write"] == pytest.approx(expected["write"], rel=0.1)
 
 
 @pytest.mark.parametrize("fault", ["crash-leader", "pause-leader", "partition:leader|replicas", "deaf-leader"])

@@ -16,6 +16,7 @@ _VARIED: Final = 0.3
 _SWITCHES: Final = ("polled_timeouts", "sticky_leader", "dial_peers", "noop_first", "write_before_send")
 _ETCD_SWITCHES: Final = ("timeout_per_term", "sync_blocks_leader", "sync_blocks_follower")
 _LEADER_CHANGES: Final = ("election_on_removal", "transfer_drops_writes")
+_DISK_WAITS: Final = ("forward_after_sync", "sync_in_loop")
 _UNEQUAL: Final = 0.2
 """The fraction of seeds that draw a timeout for each replica."""
 _TIMEOUT_FACTORS: Final = (1.0, 1.0, 1.5, 2.5)
@@ -54,5 +55,5 @@ def _drawn(random: Random, timing: Timing) -> dict[str, Any]:
         "max_inflight": random.choice((0, 2, 512)),
         "max_append_entries": random.choice((0, 16, 64)),
         "commit_notice_ms": random.choice((0.0, timing.heartbeat_ms)),
-        **{name: random.random() < 0.5 for name in (*_ETCD_SWITCHES, *_LEADER_CHANGES, "forward_after_sync")},
+        **{name: random.random() < 0.5 for name in (*_ETCD_SWITCHES, *_LEADER_CHANGES, *_DISK_WAITS)},
     }

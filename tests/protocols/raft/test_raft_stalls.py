@@ -45,7 +45,8 @@ def test_a_stalled_leader_does_not_check_its_quorum():
 
 @pytest.mark.parametrize(("blocks", "waiting"), [(True, {"us-east-1b"}), (False, set())])
 def test_only_the_clients_of_a_stalled_follower_wait(blocks, waiting):
-    [trial] = planned(["stalling-disk:us-east-1b@0.3+1.2"], sync_blocks_follower=blocks, forward_after_sync=blocks)
+    options = dict.fromkeys(("sync_blocks_follower", "forward_after_sync", "sync_in_loop"), blocks)
+    [trial] = planned(["stalling-disk:us-east-1b@0.3+1.2"], **options)
     found = impact(trial)
     assert {site for site in trial.sites if found.outages[site].longest_wait_ms > 800} == waiting
     assert found.leader_changes == 0
