@@ -22,6 +22,12 @@ def test_every_result_is_recorded_by_its_target():
     assert listed("EACH_RELEASE") | listed("DATED") == set(recording) == set(versions.read())
 
 
+def test_the_index_says_which_change_outdates_each_dated_result():
+    table = (RESULTS / "README.md").read_text(encoding="utf-8").partition("| Outdates |")[2]
+    outdated = "".join(row.split("|")[2] for row in table.splitlines() if row.startswith("|"))
+    assert set(re.findall(r"`(.*?)`", outdated)) == listed("DATED")
+
+
 def test_every_dated_result_is_named_somewhere_and_every_page_has_a_result():
     assert listed("DATED") <= {*versions.PAGES, *(name for names in versions.BLOCKS.values() for name in names)}
     pages = {path.relative_to(RESULTS).as_posix() for path in RESULTS.glob("*/**/*.md")}
