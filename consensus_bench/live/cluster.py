@@ -68,7 +68,7 @@ class LiveCluster(ABC):
         self.processes: dict[int, Popen[bytes]] = {}
         self.serving: set[int] = set()
         self.paused: set[int] = set()
-        self.leader: int | None = settings.first_leader or 0
+        self.leader: int | None = settings.nominal_leader
         """The most recently elected member, or None if it was killed. Until the first election, this is the initial
         leader, even if it was killed."""
         self.facts: Counter[str] = Counter()  # counts of protocol events, such as "elected"

@@ -92,13 +92,16 @@ class ReplicaCluster(LiveCluster):
         settings = self.settings
         incarnation = len(self._journals[member])
         delays = settings.geography.replica_delays()
+        write_ns = ns(settings.profile.fsync_ms)
         return wire.ServerConfig(
             me=member,
             incarnation=incarnation,
             protocol=settings.protocol,
             code=self._code,
             options=settings.options,
-            cluster=Cluster(len(self.members), delays, settings.first_leader, ns(settings.profile.fsync_ms)),
+            cluster=Cluster(
+                len(self.members), delays, settings.first_leader, write_ns, (), settings.geography.tie_order
+            ),
             seed=settings.seed,
             secret=self._secret,
             listener_fd=self._listeners[member].fileno(),

@@ -208,4 +208,5 @@ def _scorecard(run: ComparisonFolder) -> Iterator[Series]:
 def _scorecard_definitions(run: ComparisonFolder) -> dict[str, str]:
     is_weighted = SCORECARD_LATENCIES[0] in _samples(run)  # neither method weights the sites of a replayed trace
     latency = "sites weighted by share" if is_weighted else "over all operations"
-    return dict.fromkeys(_WEIGHTED, latency) | dict.fromkeys(_BY_METHOD, f"method {run.recorded.scenario.method}")
+    method = min(run.recorded.scenario.method, 2)  # method 3 redefines no column
+    return dict.fromkeys(_WEIGHTED, latency) | dict.fromkeys(_BY_METHOD, f"method {method}")

@@ -13,6 +13,7 @@ from consensus_bench.topology.closed_forms import Route, epaxos_fast_ms, epaxos_
 from consensus_bench.topology.deployment import one_zone_each
 from consensus_bench.topology.geography import Detour, distance_km, fibre_floor_ms, triangle_violations
 from consensus_bench.topology.matrix import Topology, split_zone
+from consensus_bench.topology.ties import Sites
 
 DETOUR_TOLERANCE: Final = 0.01
 ASYMMETRY_TOLERANCE: Final = 0.10
@@ -85,8 +86,13 @@ def summarise(
         detours=triangle_violations(regions, DETOUR_TOLERANCE),
         asymmetric=sorted(asymmetric, key=lambda link: -link.asymmetry),
         latencies=latencies,
-        best_leader=min(leader_based, key=lambda entry: entry.mean_ms).leader if leader_based else None,
+        best_leader=min(leader_based, key=_rank).leader if leader_based else None,
     )
+
+
+def _rank(latency: Latency) -> tuple[float, str]:
+    """Order leaders as ``best_leader`` does."""
+    return round(latency.mean_ms, 9), latency.leader or ""
 
 
 def _representatives(sites: Sequence[str], regions: Topology) -> list[str]:
@@ -123,13 +129,23 @@ def _latencies(
         name = None if leader is None else topology.sites[leader]
         return Latency(protocol, name, per_site, sum(per_client_ms) / len(per_client_ms))
 
-    leader_based = [
-        row("multi-paxos, raft", leader, [leader_based_ms(delays, replicas, c, leader, route=route) for c in clients])
+    def orders(leader: int) -> list[tuple[list[int], int]]:
+        """Return the replicas with the entry replica first, and the client site, for each client site."""
+        entries = Sites(topology.sites, delays, replicas, clients).entries(leader)
+        return [(sorted(replicas, key=entry.__ne__), client) for entry, client in zip(entries, clients, strict=True)]
+
+    by_leader = {
+        leader: row(
+            "multi-paxos, raft",
+            leader,
+            [leader_based_ms(delays, *each, leader, route=route) for each in orders(leader)],
+        )
         for leader in leaders
-    ]
+    }
+    usual = orders(min(leaders, key=lambda leader: _rank(by_leader[leader])))
     return [
-        *leader_based,
-        row("epaxos, fast path", None, [epaxos_fast_ms(delays, replicas, c) for c in clients]),
-        row("epaxos, slow path", None, [epaxos_slow_ms(delays, replicas, c) for c in clients]),
+        *by_leader.values(),
+        row("epaxos, fast path", None, [epaxos_fast_ms(delays, *each) for each in usual]),
+        row("epaxos, slow path", None, [epaxos_slow_ms(delays, *each) for each in usual]),
         row("floor of any protocol", None, [floor_ms(delays, replicas, c) for c in clients]),
     ]

@@ -37,14 +37,18 @@ class ProbeReply(Message, frozen=True):
 class PeerRanking(State):
     """The expected and measured round-trip times from one replica to its peers."""
 
-    __slots__ = ("clock", "expected_ns", "measured_ns", "penalty_ns", "ring", "unanswered_ns")
-    constants: ClassVar[tuple[str, ...]] = ("expected_ns", "ring")
+    __slots__ = ("clock", "expected_ns", "measured_ns", "penalty_ns", "ring", "tie_order", "unanswered_ns")
+    constants: ClassVar[tuple[str, ...]] = ("expected_ns", "ring", "tie_order")
 
     def __init__(self, me: int, cluster: Cluster) -> None:
         size = cluster.size
         delays = cluster.delay_ns
         self.ring = tuple((me + step) % size for step in range(1, size))
-        """The peers in ring order after this replica. Breaking ties in this order spreads the quorums evenly."""
+        """The peers in the order in which they are probed."""
+        ranked = cluster.ranked()
+        own_rank = ranked.index(me)
+        self.tie_order = ranked[own_rank + 1 :] + ranked[:own_rank]
+        """The peers by rank, starting after this replica. Breaking ties in this order spreads the quorums evenly."""
         self.expected_ns = tuple(delays[me][r] + delays[r][me] if delays else 0 for r in range(size))
         self.clock = SteadyClock()
         self.measured_ns = list(self.expected_ns)
@@ -60,7 +64,7 @@ class PeerRanking(State):
 
     def ranked(self) -> list[int]:
         """Return the peers, fastest first."""
-        return sorted(self.ring, key=self.cost_ns)
+        return sorted(self.tie_order, key=self.cost_ns)
 
     def probe(self, ctx: Context) -> None:
         """Update the penalties and send new probes. Extra delay that all peers share is not penalized, because it is
@@ -94,7 +98,7 @@ class Rotation(State):
         self.heard = set(electors)
         """Peers that voted for this leader or replied to a probe. The other peers rank last, because they include the
         previous leader, which is probably down."""
-        self.turns = list(self.ranking.ring)
+        self.turns = list(self.ranking.tie_order)
         """The followers, least recently used first."""
 
     def rank(self, peer: int) -> tuple[bool, int]:

@@ -33,11 +33,9 @@ _MAX_MISSES: Final = 3
 
 def most_common(cluster: Cluster) -> int:
     """Return the common replica (see the module docstring). Ties go to the lowest total delay from all replicas."""
-    replicas = range(cluster.size)
+    replicas = cluster.ranked()
     quorums = [tuple(cluster.nearest(r))[: majority(cluster.size)] for r in replicas]
-    return min(
-        replicas, key=lambda r: (-sum(r in quorum for quorum in quorums), sum(d[r] for d in cluster.delay_ns), r)
-    )
+    return min(replicas, key=lambda r: (-sum(r in quorum for quorum in quorums), sum(d[r] for d in cluster.delay_ns)))
 
 
 def _common_wait_ns(me: int, common: int, cluster: Cluster) -> int:

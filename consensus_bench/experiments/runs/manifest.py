@@ -222,6 +222,10 @@ def _deployment_settings(setup: Setup) -> dict[str, Any]:
     if setup.own_leaders:
         settings["own_leader_choices"] = {label: choice for label, (_, choice) in setup.own_leaders.items()}
 
+    entries = _tied_entries(setup)
+    if entries:
+        settings["entry_replicas"] = entries
+
     counting = [entry.label for entry in setup.entries if entry.protocol.counts_replies]
     if counting:
         settings["counts_replies"] = counting
@@ -230,6 +234,17 @@ def _deployment_settings(setup: Setup) -> dict[str, Any]:
     if roles:
         settings["roles"] = roles
     return settings
+
+
+def _tied_entries(setup: Setup) -> dict[str, str]:
+    """Return the entry replica of each client site that has several nearest ones."""
+    geography = setup.geography
+    entries = {}
+    for site, name in enumerate(setup.client_sites):
+        nearest = geography.sites().nearest(geography.clients[site], geography.contacts(site))
+        if len(nearest) > 1:
+            entries[name] = setup.sites[nearest[0]]
+    return entries
 
 
 def _topology_settings(topology: Topology) -> dict[str, Any]:

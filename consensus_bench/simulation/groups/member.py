@@ -107,7 +107,9 @@ class Member(Context):
         delay_ns = cluster.delay_ns
         if not self._is_everywhere:
             delay_ns = tuple([tuple([cluster.delay_ns[a][b] for b in self.machines]) for a in self.machines])
-        among = Cluster(len(self.machines), delay_ns, None if cluster.first_leader is None else home, cluster.write_ns)
+        leader = None if cluster.first_leader is None else home
+        tie_order = tuple([self.number_of[machine] for machine in cluster.tie_order if machine in self.machines])
+        among = Cluster(len(self.machines), delay_ns, leader, cluster.write_ns, (), tie_order)
         replica: Replica = protocol(self.number_of[self._me], among, options.for_replica())
         return replica
 

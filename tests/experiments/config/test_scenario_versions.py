@@ -58,9 +58,9 @@ def test_a_handwritten_scenario_gets_current_defaults_and_one_note(file, capsys)
     file.write_text('faults = ["lossy-link:all@1+4"]')
     scenario = load_scenario(file)
     (note,) = capsys.readouterr().err.splitlines()
-    assert "dropping-link" in note and "multi-paxos.pre_vote=false" in note
+    assert "version = 11" in note and "0.1.0" not in note
     assert (scenario.faults[0].kind, scenario.options) == ("lossy-link", {})
-    file.write_text(f"version = 10\n{file.read_text()}")
+    file.write_text(f"version = 11\n{file.read_text()}")
     assert (load_scenario(file), capsys.readouterr().err) == (scenario, "")
 
 
@@ -72,6 +72,8 @@ def test_versions_2_and_3_have_the_same_meaning(file, capsys):
         scenarios.append(load_scenario(file))
     assert capsys.readouterr().err == ""
     file.write_text(f"version = 1\n{text}")
+    load_scenario(file)
+    assert capsys.readouterr().err == ""
     assert (
         scenarios
         == [load_scenario(file)] * 2
@@ -86,13 +88,14 @@ def test_versions_2_and_3_have_the_same_meaning(file, capsys):
         ("version = 3", "direct"),
         ('version = 3\nroute = "leader"', "leader"),
         ("version = 4", "nearest"),
+        ("version = 10", "nearest"),
         ("runs = 2", "nearest"),
     ],
 )
 def test_earlier_versions_keep_the_direct_route(file, text, route):
     file.write_text(text)
     assert load_scenario(file).route == make_scenario(tomllib.loads(text)).route == route
-    method = 1 if text.startswith(("version = 1", "version = 3")) else 2
+    method = {1: 1, 3: 1, 4: 2, 10: 2, None: 3}[tomllib.loads(text).get("version")]
     assert load_scenario(file).method == make_scenario(tomllib.loads(text)).method == method
     assert prepare_study(read_toml(file) | {"vary": {"clients": [1, 2]}}).identity()["route"] == route
 
