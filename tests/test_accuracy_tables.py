@@ -4,8 +4,9 @@ import pandas as pd
 import pytest
 
 from consensus_bench.reproduce.report import Reproduction
-from tools.results import accuracy, etcd_load, trust
-from tools.results.pages import RESULTS
+from tools.results import accuracy, etcd_load, throughput_pairs, trust
+from tools.results.pages import RESULTS, ROOT
+from tools.results.throughput_pairs import Cluster, Maxima, Pair
 
 
 @pytest.mark.parametrize(
@@ -85,3 +86,21 @@ def test_the_published_medians_omit_the_measurements_in_virtual_time():
     medians = accuracy.published_latency_medians()
     assert medians["Raft"] == pytest.approx(raft["size"].median(), abs=1e-4)
     assert medians["EPaxos"] == pytest.approx(epaxos["size"].median(), abs=1e-4)
+
+
+def test_a_pair_gives_real_over_simulated_and_leaderless_over_leader():
+    pairs = [Pair("a", Maxima(10, 60), Maxima(20, 22)), Pair("a", Maxima(10, 9), Maxima(10, 5))]
+    rows = {*throughput_pairs.tables(pairs).splitlines()}
+    assert {"| a | 2 | 0.5 to 2.7 | 0.9 to 6.0 | 0.5 to 1.1 |", "| Tie | 1 | 0 | 0 |", "| Leader | 0 | 1 | 0 |"} <= rows
+    assert throughput_pairs.ratio_factors(pairs) == "1.8 to 5.5"
+
+
+def test_the_manual_has_the_stored_pairs():
+    page = (ROOT / "docs/validation.md").read_text(encoding="utf-8")
+    assert throughput_pairs.tables(throughput_pairs.read_pairs()) in page
+
+
+@pytest.mark.slow
+def test_a_stored_pair_can_be_repeated():
+    ops = throughput_pairs.estimate("multi-paxos", Cluster("us-east-1:3", 16, "unbatched", thrifty=True))
+    assert ops == pytest.approx(throughput_pairs.read_pairs()[0].simulated.leader_ops, rel=0.03)
