@@ -31,7 +31,6 @@ def site_tables(study: StudyValues, measure: Measure) -> list[Table]:
     if len(sites) < 2 or len(study.points) > _MAX_COMBINATIONS:
         return []
 
-    has_rivals = len(study.protocols) > 1
     short = study.too_short(measure)
     lines = []
     for case, own in split_by(rows, [*study.keys, "protocol"]).items():
@@ -39,13 +38,13 @@ def site_tables(study: StudyValues, measure: Measure) -> list[Table]:
         cells = {site: _cell(study, measure, seeds) for site, seeds in own.groupby("site")[measure.column]}
         if measure.section == "Latency" and case in study.growing:
             cells = dict.fromkeys(cells, TOO_SHORT if case in short else "saturated")
-        lines.append([*labels, *([case[-1]] if has_rivals else []), *(cells.get(site, MISSING) for site in sites)])
+        lines.append([case[-1], *labels, *(cells.get(site, MISSING) for site in sites)])
+    lines.sort(key=lambda line: study.protocols.index(line[0]))
 
-    heads = [*study.shown, *(["protocol"] if has_rivals else [])]
-    title = measure.title.replace(" at surviving sites", "")
-    caption = f"{title} by client site, {study.centre(measure)} over seeds, or their range if it is wide"
-    columns = [*heads, *map(study.places.city, sites)]
-    return [Table(caption, columns, lines, len(heads), collapsed=f"{title} by site")]
+    title = f"{measure.title.replace(' at surviving sites', '')} by site"
+    caption = f"{title}: {study.centre(measure)} over seeds, or their range if they differ widely"
+    columns = ["protocol", *study.shown, *map(study.places.city, sites)]
+    return [Table(caption, columns, lines, 1 + len(study.shown), grouped=True, collapsed=title)]
 
 
 def _site_rows(study: StudyValues, measure: Measure) -> Frame:
