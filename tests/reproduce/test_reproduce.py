@@ -42,9 +42,17 @@ def in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def write(*cases: dict[str, Any], path: str = "mine.toml", **keys: Any) -> list[str]:
     tables = [{"name": f"c{n}", "published": {"commit_p50_ms@CA": 80}, **case} for n, case in enumerate(cases)]
-    data = {"version": 3, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
+    data = {"version": 4, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
     Path(path).write_text(tomli_w.dumps(data), encoding="utf-8")
     return [path]
+
+
+@pytest.mark.parametrize(("version", "in_loop", "method"), [(2, False, 2), (3, False, 2), (4, True, 3)])
+def test_an_experiment_has_the_defaults_of_its_version(version: int, in_loop: bool, method: int) -> None:
+    [file] = map(Path, write({}, version=version, scenario={**SCENARIO, "protocols": ["raft-etcd"], "options": {}}))
+    experiment = read_experiment(file)
+    setup = prepare_case("key", experiment.cases[0], experiment, file).settings
+    assert (setup.entries[0].all_options(3).sync_in_loop, setup.scenario.method) == (in_loop, method)
 
 
 def simulated(*cases: dict[str, Any], **keys: Any) -> list[float | None]:
@@ -116,7 +124,7 @@ def test_tolerance_is_inclusive_and_relative(published: float, value: float | No
 @pytest.mark.parametrize(
     ("case", "keys", "cause"),
     [
-        ({}, {"version": 4}, "version"),
+        ({}, {"version": 5}, "version"),
         ({}, {"evidence": "hearsay"}, "evidence"),
         ({}, {"case": []}, "case"),
         ({}, {"tolerance": {"latency": 10}}, "tolerance.latency"),
