@@ -8,6 +8,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from blank_figures import skip_reports
+from checking_helpers import slow_except
 from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
 
 import consensus_bench
@@ -77,7 +78,7 @@ def test_soak_accepts_its_folder_of_a_release(release):
     assert invoke(*command(release, "soak"), "--out", unpack(release, "soak", Path())).exit_code == 0
 
 
-@pytest.mark.parametrize("release", RELEASES[2:])
+@pytest.mark.parametrize("release", slow_except(RELEASES[2:], RELEASES[2]))
 def test_the_finished_runs_of_a_killed_study_are_read(release):
     folder, table = killed_study(release)
     found = consensus_bench.load(folder)
@@ -92,6 +93,7 @@ def test_the_next_command_for_a_killed_study_is_that_of_the_warning():
     assert shlex.split(next_command(folder)) == advised(how_to_finish(folder)) == expected
 
 
+@pytest.mark.slow
 def test_a_loaded_study_has_the_members_of_other_folders():
     folder = unpack("0.8.0", "study", Path())
     loaded = consensus_bench.load(folder)

@@ -11,7 +11,7 @@ from blank_figures import skip_rendering, skip_reports
 from checking_helpers import slow_except
 from interface import columns
 from msgspec.structs import replace
-from released import OLDEST_IS_FAST, RELEASES, SNAPSHOTS, files, invoke, unpack
+from released import RELEASES, SNAPSHOTS, files, invoke, unpack
 
 import consensus_bench
 from consensus_bench.contract.registry import find_protocol
@@ -158,7 +158,8 @@ def test_diff_does_not_treat_a_missing_metric_as_unbounded(tmp_path):
     assert "unavailable_ms" in measures and not any(measure.startswith("recovered_ms") for measure in measures)
 
 
-@pytest.mark.parametrize("release", OLDEST_IS_FAST)
+@pytest.mark.slow
+@pytest.mark.parametrize("release", RELEASES)
 def test_example_protocol_runs(release, tmp_path):
     spec = f"{unpack(release, 'examples/fixed_primary.py', tmp_path)}:FixedPrimary"
     small = {"duration": 2, "clients": 1, "runs": 1, "jobs": 1, "no_sweeps": True, "sites": "Virginia,Oregon,Dublin"}
@@ -166,6 +167,7 @@ def test_example_protocol_runs(release, tmp_path):
     assert result.ok and result.summary["count"].min() > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kind",
     [

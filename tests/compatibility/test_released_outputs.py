@@ -3,13 +3,13 @@
 import json
 
 import pytest
-from checking_helpers import slow_except
 from matplotlib.axis import Axis
 from outputs import COMMANDS, outputs
 from released import HERE
 
 
-@pytest.mark.parametrize("name", slow_except(COMMANDS, "elections", "failover", "study"))
+@pytest.mark.slow
+@pytest.mark.parametrize("name", COMMANDS)
 def test_a_new_run_has_the_released_files_columns_and_rows_whatever_the_axis_labels(name, tmp_path, monkeypatch):
     set_label = Axis.set_label_text
     monkeypatch.setattr(Axis, "set_label_text", lambda axis, *_, **__: set_label(axis, "another label"))

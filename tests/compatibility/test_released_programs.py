@@ -90,6 +90,7 @@ def test_every_program_imports(release, sources):
     assert (done.returncode, done.stdout.split()) == (0, files), done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "mutant", "flags", "violated"),
     [

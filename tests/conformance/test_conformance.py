@@ -182,6 +182,7 @@ def test_every_durable_prefix_can_be_recovered_from(spec: str, settings: dict[st
                 assert other == replica
 
 
+@pytest.mark.slow
 @subjects_fast_for(EXAMPLE)
 def test_cluster_survives_a_crash_at_any_write(spec: str, settings: dict[str, Any]) -> None:
     """Crash each replica at many steps, keeping each prefix of its pending writes, then finish and check the run."""

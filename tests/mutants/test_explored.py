@@ -44,7 +44,7 @@ def in_project_root(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ROOT)
 
 
-@pytest.mark.parametrize("name", [slow_if(int(ROWS[name]["states"]) > 400, name) for name in FROM_START + AFTER_PREFIX])
+@pytest.mark.parametrize("name", [slow_if(int(ROWS[name]["states"]) > 150, name) for name in FROM_START + AFTER_PREFIX])
 def test_a_search_kills_the_mutant_and_passes_the_protocol(name: str, tmp_path: Path) -> None:
     row = ROWS[name]
     _, _, spec, *bounds = shlex.split(row["command"])

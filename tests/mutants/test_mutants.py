@@ -137,9 +137,19 @@ def test_settings_are_valid_for_the_declared_cluster_size() -> None:
         make_options(mutant, getattr(mutant, "settings", {}), getattr(mutant, "replicas", 3))
 
 
-@pytest.mark.parametrize(
-    "mutant", [slow_if(getattr(m, "guards", "") == "liveness", m) for m in RANDOMIZED], ids=name_of
-)
+COSTLY = {
+    "epaxos_recovery_mutants", "swift_raft_mutants", "AcceptsBelowItsPromise", "IgnoresPossibleFastCommit",
+    "IgnoresUnknownDependencies", "IgnoresHigherSeqDependencies", "IgnoresPromises", "ProposesLowestBallotValue",
+    "ServesDuringRecovery", "CommitsStaleAcceptedValue",
+}  # fmt: skip
+"""The modules and mutants whose killing runs are too long for the fast tier."""
+
+
+def is_costly(mutant: type[Replica]) -> bool:
+    return getattr(mutant, "guards", "") == "liveness" or mutant.__module__ in COSTLY or mutant.__name__ in COSTLY
+
+
+@pytest.mark.parametrize("mutant", [slow_if(is_costly(each), each) for each in RANDOMIZED], ids=name_of)
 def test_a_mutant_is_caught_and_the_protocol_is_not(mutant: Any) -> None:
     size, settings = getattr(mutant, "replicas", 3), getattr(mutant, "settings", {})
     safe = {} if any(key.startswith("unsafe_") for key in settings) else settings

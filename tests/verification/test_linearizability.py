@@ -5,7 +5,6 @@ from collections.abc import Hashable, Iterator, Sequence
 from itertools import permutations
 
 import pytest
-from checking_helpers import slow_except
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -111,6 +110,7 @@ def test_search_matches_brute_force_on_repeated_values(operations: list[Operatio
     assert by_search(operations, 0) is by_brute_force(operations, 0)
 
 
+@pytest.mark.slow
 @settings(max_examples=80, deadline=None)
 @given(histories(("get", "put", "cas"), unique=True))
 def test_verdict_matches_brute_force_with_cas(operations: list[Operation]) -> None:
@@ -178,7 +178,8 @@ def test_both_methods_agree_on_longer_histories(seed: int) -> None:
         assert by_register_checker(operations, 0)
 
 
-@pytest.mark.parametrize("swaps", slow_except([0.0, 0.3, 1.0], 0.3))
+@pytest.mark.slow
+@pytest.mark.parametrize("swaps", [0.0, 0.3, 1.0])
 def test_one_hot_key_with_a_hundred_clients_is_decided_without_searching(swaps: float) -> None:
     operations = concurrent_run(1, 20_000, clients=100, swaps=swaps)
     check = check_operations(operations, "register", initial=0)

@@ -208,6 +208,7 @@ def test_the_report_has_a_diagram_and_a_replayable_trace(tmp_path: Path, golden:
     assert (tuple(execution.steps), execution.violation) == (trace.steps, trace.violation)
 
 
+@pytest.mark.slow
 def test_an_unexpected_verdict_or_a_failed_control_is_reported() -> None:
     outcome = outcome_of("no-phase-1")
     wrong = msgspec.structs.replace(outcome, attack=msgspec.structs.replace(outcome.attack, expected=HOLDS))
@@ -313,6 +314,7 @@ def test_list_names_every_attack(capsys: pytest.CaptureFixture[str]) -> None:
     assert [line.split()[0] for line in lines] == list(ATTACKS)
 
 
+@pytest.mark.slow
 def test_all_prints_a_summary_table(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     def with_known_outcome(attack: Attack) -> AttackResult:
         return msgspec.structs.replace(outcome_of(attack.name), attack=attack)

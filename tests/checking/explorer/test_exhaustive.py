@@ -68,6 +68,7 @@ def test_state_counts_of_small_configurations(
     assert sum(report.levels) == states and len(report.levels) == depth + 1
 
 
+@pytest.mark.slow
 def test_the_documented_exercise_loses_a_committed_entry_in_nine_steps() -> None:
     example = ROOT / "docs" / "examples" / "any_log.py"
     report = explore(f"{example}:AnyLog", Bounds(commands=1, timeouts=2, timers=("election",)))

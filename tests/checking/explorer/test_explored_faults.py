@@ -15,6 +15,7 @@ from consensus_bench.contract.context import COMMIT, EXECUTE
 from consensus_bench.protocols.multi_paxos.snapshots import Install
 
 
+@pytest.mark.slow
 def test_a_replica_that_ignores_disk_damage_is_caught() -> None:
     bounds = Bounds(crashes=1, damages=1, timeouts=1, timers=("election",), first_leader=0, states=2_000)
     trace = explore(mutant("IgnoresDiskLoss", "multi_paxos"), bounds, PLAIN).trace

@@ -129,6 +129,7 @@ def test_a_typed_file_is_graded_and_viewed(tmp_path):
     assert play_file(file).network.replica(0).view().leader == 4
 
 
+@pytest.mark.slow
 def test_break_ends_with_a_page_and_an_invitation(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     *_, page, invitation = invoke("break", "one-vote").output.splitlines()

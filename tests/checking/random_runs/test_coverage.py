@@ -51,6 +51,7 @@ def test_guided_runs_are_deterministic_and_mostly_branches() -> None:
     assert 15 < sum(bool(turns) for _, turns in once) < 40
 
 
+@pytest.mark.slow
 def test_a_violation_in_a_branch_is_reproduced_and_minimized() -> None:
     def attempt(seed: int) -> ScheduleViolated | None:
         found = violation_in(mutant("IgnoresPromises", "multi_paxos"), seed, style=Episodes, turns=((2, seed),))

@@ -9,7 +9,6 @@ from types import SimpleNamespace
 
 import msgspec
 import pytest
-from checking_helpers import slow
 from click.testing import CliRunner
 
 import consensus_bench
@@ -149,7 +148,8 @@ def test_a_correct_run_has_an_election_and_a_commit(protocol, elections):
     assert "<trace-player" in result._repr_html_()
 
 
-@pytest.mark.parametrize(("name", "length"), [slow("a client receives a response", 5), ("a leader is elected", 2)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "length"), [("a client receives a response", 5), ("a leader is elected", 2)])
 def test_explore_draws_a_shortest_execution_of_a_reachable_property(name, length, tmp_path, monkeypatch):
     drawn = []
     monkeypatch.setattr("consensus_bench.api.model_checking.write_diagram", lambda trace, _: drawn.append(trace))

@@ -6,7 +6,7 @@ import tomllib
 from typing import Any
 
 import pytest
-from checking_helpers import slow_except, slow_if
+from checking_helpers import slow_except
 from msgspec.structs import replace
 
 from consensus_bench.checking.soak import failures
@@ -63,8 +63,9 @@ def test_correct_protocols_pass_the_kinds_that_are_no_longer_drawn(name: str, fa
     assert name not in KINDS and (verdict.property, verdict.detail) == ("", "") and verdict.faults
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
-    "fault", ["slow-fsync:us-east-1@1+13,factor=1,delay=300 ms", slow_if(True, "partition:us-east-1>us-west-2@1+13")]
+    "fault", ["slow-fsync:us-east-1@1+13,factor=1,delay=300 ms", "partition:us-east-1>us-west-2@1+13"]
 )
 def test_a_bad_leader_must_not_slow_the_others_more_than_a_dead_one(fault: str) -> None:
     assert run_scenario(bad_leader(fault)).property == ""
@@ -128,6 +129,7 @@ def test_responses_at_other_sites_do_not_hide_a_stall() -> None:
     assert verdict.property == HEALTHY_SITES and site in verdict.detail
 
 
+@pytest.mark.slow
 def test_a_returning_follower_must_not_cause_an_election() -> None:
     scenario = of_kind("catch-up-on-slow-link", "raft")
     verdict = run_scenario(with_fault(scenario, "pause:leader", 9, 3))
@@ -176,7 +178,8 @@ def test_the_exemption_for_slow_replicas_does_not_cover_cut_links(fault, violate
     assert run_scenario(bad_leader(fault, transfer_on_step_down=False)).property == violated
 
 
-@pytest.mark.parametrize("protocol", slow_except(["epaxos", "atlas"], "atlas"))
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["epaxos", "atlas"])
 def test_one_way_cuts_leave_every_replica_a_majority(protocol: str) -> None:
     assert draw_liveness("raft", 2).name != "one-way-cuts"
     for seed in range(2, 20, EVERY):

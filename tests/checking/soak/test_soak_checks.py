@@ -33,6 +33,7 @@ def first_of(kind: str, protocol: str, replicas: int) -> Scenario:
     return drawn
 
 
+@pytest.mark.slow
 def test_a_conflict_forgotten_at_a_restart_is_found_before_agreement_fails() -> None:
     spec = f"{SUBJECTS}:ForgetsNoopsAtRestart"
     found = first_hit(
@@ -42,6 +43,7 @@ def test_a_conflict_forgotten_at_a_restart_is_found_before_agreement_fails() -> 
     assert run_seeds("epaxos", [found.run.seed], style=Episodes).crashes > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "correct", "broken", "violated"),
     [

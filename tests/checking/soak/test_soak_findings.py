@@ -99,6 +99,7 @@ def printed_seeds(text):
     return [int(seed) for seed in re.findall(r"^violated: .+?: seed (\d+):", text, re.MULTILINE)]
 
 
+@pytest.mark.slow
 def test_each_violation_precedes_the_next_run_and_the_shortest_of_each_property_is_minimized(script):
     result = script.soak()
     assert script.events == [
@@ -204,6 +205,7 @@ def test_an_interruption_before_the_first_verdict_writes_no_summary(script):
     assert not (OUT / "summary.md").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("event", "headline", "seeds"), [("run 4", "1 of 2", [2]), ("minimize 4", "3 of 5", [2, 4, 5])]
 )

@@ -8,7 +8,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from checking_helpers import slow_except
 
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak import liveness_scenarios, scenarios
@@ -26,7 +25,8 @@ PROTOCOLS = ("multi-paxos", "raft", "epaxos")
 draw = cache(scenarios.draw)
 
 
-@pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_a_scenario_is_determined_by_its_seed_and_survives_toml(protocol: str) -> None:
     drawn = [draw(protocol, seed) for seed in range(1, 21)]
     assert drawn == [scenarios.draw(protocol, seed) for seed in range(1, 21)]
@@ -183,6 +183,7 @@ def test_fixed_options_may_be_text(protocol: str, text: dict[str, Any], value: d
         assert scenarios.draw(protocol, seed, Fixed(3, text)) == scenarios.draw(protocol, seed, Fixed(3, value))
 
 
+@pytest.mark.slow
 def test_a_learner_that_a_scenario_adds_gets_a_timeout_too():
     scenario = liveness_scenarios.draw_liveness("raft", 174)
     options = scenario.options["raft"]

@@ -363,6 +363,7 @@ def test_a_preferred_leader_returns_only_once_it_is_healthy(protocol):
 # --- EPaxos -----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options", [{}, *(pytest.param(each, marks=slow) for each in ({"rules": "sosp13"}, {"batch_size": 8}))], ids=str
 )

@@ -118,6 +118,7 @@ def test_a_learner_keeps_up_and_serves_reads(protocol: str, reads: str, fault: s
     assert longest_wait(world, 7) < 0.5
 
 
+@pytest.mark.slow
 @each_protocol
 def test_repairs_neither_wait_for_a_learner_nor_make_it_wait(protocol: str) -> None:
     for down, lost in ((3, 1), (1, 3)):
@@ -128,6 +129,7 @@ def test_repairs_neither_wait_for_a_learner_nor_make_it_wait(protocol: str) -> N
 # --- preferred leaders ------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "options"),
     [

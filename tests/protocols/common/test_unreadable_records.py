@@ -10,7 +10,6 @@ from typing import Any
 import multi_paxos_mutants
 import pytest
 import raft_mutants
-from checking_helpers import slow_except
 from paxos_network import PLAIN, Network, damage_disk, put, violated
 from raft_network import MS, A, B, C, D, RaftNetwork, disk
 
@@ -88,8 +87,9 @@ def two_leaderships(protocol: type[Replica], size: int = 3, **options: Any) -> N
     return network
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
-@pytest.mark.parametrize("last_owner", slow_except(range(4), 1))
+@pytest.mark.parametrize("last_owner", range(4))
 def test_every_placement_of_unreadable_records_on_a_minority(protocol: type[Replica], last_owner: int) -> None:
     """Each record is unreadable on one replica, or (3) on none."""
     for placement in product(range(4), repeat=3):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import epaxos_mutants as mutants
 import pytest
-from checking_helpers import slow
 from epaxos_cluster import EPaxosCluster, get, put
 
 from consensus_bench.checking.random_runs import Faults, Load, run_seeds
@@ -171,7 +170,8 @@ def test_a_read_during_repair_is_deferred() -> None:
     assert cluster.replicas[1].next_number == EPOCH_SIZE + 1 and not cluster.replicas[1].live
 
 
-@pytest.mark.parametrize("rules", ["star", slow("sosp13")])
+@pytest.mark.slow
+@pytest.mark.parametrize("rules", ["star", "sosp13"])
 def test_random_schedules_with_quorum_reads(rules: str) -> None:
     faults = Faults(timer=0.15, late=0.1, crash=0.03, restart=0.08, sync=0.15, steps=500, damage=0.3)
     summary = run_seeds(

@@ -107,6 +107,7 @@ def role_when_partitioned(protocol: str) -> str:
     return roles[0]
 
 
+@pytest.mark.slow
 def test_a_partitioned_leader_steps_down() -> None:
     assert role_when_partitioned("multi-paxos") != "leader"
     for mutant in (mutants.LeadsWithoutAQuorum, mutants.CheckQuorumCountsStaleResponses):

@@ -6,7 +6,6 @@ from typing import Any
 
 import multi_paxos_mutants as mutants
 import pytest
-from checking_helpers import slow_except
 from fault_worlds import loaded
 from paxos_network import PLAIN, Network, damage_disk, put, sent, violated
 
@@ -394,7 +393,8 @@ def test_a_schedule_breaks_the_mutant_and_not_the_protocol(
     assert violated(schedule, mutant) == expected_violation
 
 
-@pytest.mark.parametrize("size", slow_except([3, 5], 3))
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [3, 5])
 def test_random_schedules_with_damaged_disks(size: int) -> None:
     faults = Faults(damage=0.5, crash=0.006, restart=0.05, timer=0.08, early=0.5, sync=0.15, late=0.03, steps=800)
     summary = run_seeds("multi-paxos", range(12), size=size, settings={"snapshot_every": 5 * (size - 3)}, faults=faults)

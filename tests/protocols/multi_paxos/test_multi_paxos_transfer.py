@@ -278,6 +278,7 @@ def test_a_dead_transferee_costs_one_timeout() -> None:
     assert latencies.max() < 4.5 * SECOND_NS, "clients of the crashed replica retry after 3 s"
 
 
+@pytest.mark.slow
 def test_proposing_during_a_transfer_starves_it() -> None:
     """The mutant keeps proposing during the transfer. A proposal is then always in flight, so the transferee is elected
     late or never."""

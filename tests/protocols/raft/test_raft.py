@@ -745,7 +745,8 @@ class CoreComparison(Observer):
         self.steps += 1
 
 
-@pytest.mark.parametrize("size", slow_except([3, 5], 3))
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [3, 5])
 def test_raft_without_extensions_matches_the_core(size: int) -> None:
     """Compare every effect in random runs with crashes, message loss and partitions."""
     comparison = CoreComparison()

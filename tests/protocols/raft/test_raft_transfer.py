@@ -179,6 +179,7 @@ def run_checked(faults: list[str], **settings: Any) -> World:
     return world
 
 
+@pytest.mark.slow
 def test_a_transfer_completes_within_a_few_round_trips() -> None:
     world = run_checked(["hand-over:leader@1,to=p1"], duration_s=3.5)
     [_, (when_ns, successor)] = world.elections
