@@ -1,4 +1,4 @@
-"""Decides which tail percentiles are marked with ``~``, in every command."""
+"""Decides which percentiles are marked with ``~``, in every command."""
 
 from __future__ import annotations
 
@@ -64,9 +64,9 @@ def is_wide(found: Interval) -> bool:
 
 
 def tail_mark(trials: Iterable[float], share: float) -> str:
-    """Return "~" or "" for the percentile at ``share`` of independent ``trials``. A median or a maximum has no mark."""
+    """Return "~" or "" for the percentile at ``share`` of independent ``trials``. A maximum has no mark."""
     values = [*trials]
-    return "~" if values and 0.5 < share < 1 and is_wide(percentile_interval(values, share)) else ""
+    return "~" if values and share < 1 and is_wide(percentile_interval(values, share)) else ""
 
 
 def seeds_disagree(by_seed: Iterable[float]) -> bool:
