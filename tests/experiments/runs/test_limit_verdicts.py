@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+import consensus_bench
 from consensus_bench.experiments.metrics.definition import TIME, TIME_UNTIL, Metric, samples_needed
 from consensus_bench.experiments.runs.limits import Limit, Measurements, verdicts
 
@@ -36,6 +37,31 @@ def test_the_worst_verdict_of_any_site_counts():
     assert judge("p99_ms", TIME, 90, enough, few) == [("inconclusive", 10, "b")]
     assert judge("p99_ms", TIME, 80, enough, few) == [("exceeded", 90, "a")]
     assert judge("p99_ms", TIME, 5, few) == [("exceeded", 10, "b")]
+
+
+@pytest.mark.parametrize(
+    ("manifest", "remedy"),
+    [
+        ({"kind": "compare", "scenario": {}, "seeds": [1, 2, 3]}, "--runs 9"),  # 133 samples per run, and 10 % more
+        ({"kind": "study", "scenario": {}}, "--duration 3 times as long"),
+        ({"kind": "elections", "scenario": {"kind": "elections"}}, "--runs 1000"),
+        ({"kind": "study", "scenario": {"kind": "elections"}}, "--elections-per-seed 1000"),
+    ],
+)
+def test_the_remedy_for_too_few_samples_suffices_for_the_site_with_the_fewest(manifest, remedy):
+    rows = [{"protocol": "raft", "p999_ms": ms, "count": count} for ms, count in ((9, 990), (5, 400))]
+    table = Measurements({"p999_ms": TIME}, lambda _: rows)
+    [verdict] = verdicts(Path(), [Limit("", "p999_ms", 10)], [table], manifest)
+    assert verdict.reason.endswith(remedy)
+
+
+@pytest.mark.slow
+def test_the_named_runs_decide_the_limit(tmp_path):
+    settings = {"protocols": ["raft"], "clients": 2, "duration": 3, "limits": ["p99_ms=900"], "no_sweeps": True}
+    first = consensus_bench.compare(**settings, runs=2, jobs=1, out=tmp_path / "first")
+    runs = int(first.limits[0].reason.split()[-1])
+    second = consensus_bench.compare(**settings, runs=runs, jobs=1, out=tmp_path / "second")
+    assert (first.exit_status, second.exit_status) == (3, 0)
 
 
 def test_a_missing_value_never_passes():
