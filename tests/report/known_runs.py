@@ -35,19 +35,20 @@ MAXIMUM = {"raft": 10_000, "epaxos": 16_000}
 OPTIONS = {"batch_size": 1, "thrifty": False, "reads": "log", "election_timeout_ms": [1000.0, 2000.0]}
 
 
-def latencies(ms, count):
+def latencies(ms, count, site="ALL"):
     """The latency columns of a row whose median is ``ms``."""
     cells = {f"{kind}count": count for kind in KIND}
     for kind, name in product(KIND, STATISTIC):
         cells[f"{kind}{name}_ms"] = ms + KIND[kind] + STATISTIC[name]
-        cells[f"{kind}sites_{name}_ms"] = cells[f"{kind}{name}_ms"] + BY_SHARE - SITE["ALL"]
+        if site == "ALL":
+            cells[f"{kind}sites_{name}_ms"] = cells[f"{kind}{name}_ms"] + BY_SHARE - SITE["ALL"]
     return cells
 
 
 def summary(protocol):
     for seed, site, metric in product(SEED, SITE, METRIC):
         ms = PROTOCOL[protocol] + SEED[seed] + SITE[site] + METRIC[metric]
-        yield latencies(ms, 5000) | {
+        yield latencies(ms, 5000, site) | {
             "seed": seed, "site": site, "metric": metric, "throughput_ops": 500 - ms, "stuck_share": 0,
             "in_time_share": 1, "silence_ms": ms, "unanswered": 0, "given_up": 0,
         }  # fmt: skip

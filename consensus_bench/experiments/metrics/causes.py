@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, ROUNDING, Window, column, due_within, latencies_ns
+from consensus_bench.experiments.metrics.weighted import sample_weights
 from consensus_bench.simulation.operations import KIND_CODES, PATHS
 
 if TYPE_CHECKING:
@@ -121,11 +122,18 @@ def pooled_samples(runs: Sequence[Samples]) -> Samples:
     return Samples._make(np.concatenate(values) for values in zip(*runs, strict=True))
 
 
-def split(samples: Samples, minima: Sequence[SiteMinima], shares: Sequence[float], statistic: str) -> Parts:
-    """Split one of ``STATISTICS``. Each site counts by its share."""
+def split(
+    samples: Samples,
+    minima: Sequence[SiteMinima],
+    shares: Sequence[float],
+    statistic: str,
+    *,
+    runs: Table | None = None,
+) -> Parts:
+    """Split one of the weighted ``STATISTICS``. If there are several runs, ``runs`` numbers that of each sample."""
     import numpy as np
 
-    weights = np.array(shares)[samples.site] / np.bincount(samples.site)[samples.site]
+    weights = sample_weights(np.zeros_like(samples.site) if runs is None else runs, samples.site, shares)
     classes = 2 * samples.site + samples.is_write
     minimum_ms, detour_ms = np.array(minima).reshape(-1, 2)[classes].T
 
@@ -158,8 +166,9 @@ def _without_conflicts(
     fast_ms = minimum_ms + (np.median(overheads_ms) if len(overheads_ms) else 0)
     unhindered_ms = np.where(samples.is_slow, np.minimum(samples.commit_ms, fast_ms), samples.commit_ms)
     ms = np.where(is_alone, samples.ms, unhindered_ms)
-    factors = np.where(has_enough, is_alone * size / np.maximum(alone, 1), 1)
-    return ms, factors * weights
+
+    kept = weights * (is_alone | ~has_enough)
+    return ms, kept * np.bincount(classes, weights)[classes] / np.bincount(classes, kept)[classes]
 
 
 def _evaluated(statistic: str, ms: _Floats, weights: _Floats) -> float:

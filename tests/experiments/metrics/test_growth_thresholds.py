@@ -179,7 +179,7 @@ def test_sites_count_by_their_shares_in_each_percentile():
     """With shares of 3 and 1, the upper quarter is the second site's: 1001 to 1250 ms."""
     table = joined(every(100, 0, 5000, 10), every(20, 0, 5000, np.arange(1250, 1000, -1), site=1))
     run = window(0, 60_000)
-    expected = {"mean": 0.75 * 10 + 0.25 * 1125.5, "p50": 10, "p90": 1150, "p99": 1240, "p999": 1249}
+    expected = {"mean": 0.75 * 10 + 0.25 * 1125.5, "p50": 10, "p90": 1150, "p95": 1200, "p99": 1240, "p999": 1249}
     expected = {f"sites_{name}_ms": pytest.approx(ms) for name, ms in expected.items()}
     assert weighted_over_runs([(table, run)] * 2, [3, 1]) == {"count": 600, **expected}
     assert {name: weighted_in_run(table, run, "execute", [3, 1])[name] for name in expected} == expected
