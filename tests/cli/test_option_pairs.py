@@ -32,6 +32,7 @@ CHEAP = {
     "experiments.placement.simulate.CLIENTS": 1,
     "experiments.placement.simulate.CRASHES": 2,
     "experiments.placement.system_downtime._TRIALS": 1,
+    "experiments.placement.failure_trials._ELECTION_TRIALS": 1,
     "experiments.placement.steady_state._TAIL_SAMPLES": 10,
     "experiments.placement.steady_state._SAVED_SECONDS": 1,
     "experiments.placement.traffic._OPERATIONS": 10,

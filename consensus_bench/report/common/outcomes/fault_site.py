@@ -24,11 +24,13 @@ def latency_groups(rows: Frame) -> dict[str, Frame]:
     return {"the fault's site": hit, "the other sites": others} if varies or slows_only_its_site(rows) else {}
 
 
-def slows_only_its_site(rows: Frame, factor: float = _FAR_SLOWER) -> bool:
-    """Whether, under some protocol, the fault's site takes ``factor`` times as long as before and as the others."""
+def slows_only_its_site(rows: Frame) -> bool:
+    """Whether, under some protocol, the fault's site is far slower than before and than the others."""
     hit = rows[_at_fault(rows)].groupby("protocol")[["before_ms", "after_ms"]].mean()
     others_ms = rows[~_at_fault(rows)].groupby("protocol")["after_ms"].mean()
-    return bool((hit["after_ms"].gt(factor * hit["before_ms"]) & hit["after_ms"].gt(factor * others_ms)).any())
+    return bool(
+        (hit["after_ms"].gt(_FAR_SLOWER * hit["before_ms"]) & hit["after_ms"].gt(_FAR_SLOWER * others_ms)).any()
+    )
 
 
 def with_and_without_fault(rows: Frame, name: str) -> dict[str, Frame]:
