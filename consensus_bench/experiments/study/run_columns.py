@@ -1,0 +1,45 @@
+"""What ``compare`` stores of a run in its other tables, as further columns of a study's rows."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.experiments.comparison.scorecard import POPULATION_COLUMNS, populations
+from consensus_bench.experiments.config.run_list import Run
+from consensus_bench.experiments.metrics.latency import column, fast_share, measured
+from consensus_bench.experiments.runs.measure import Numbers, window_of
+from consensus_bench.experiments.runs.tables import ALL, BUSIEST, OF_REPLICA, busiest_resource, replica_cells
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+RUN_COLUMNS: Final = ("fast_share", "commits", *OF_REPLICA, *BUSIEST, *POPULATION_COLUMNS)
+
+
+def cells_by_site(run: Run, numbers: Numbers, table: Table) -> dict[str, tuple[Any, ...]]:
+    """Return the cells of ``RUN_COLUMNS`` for ``ALL``, and for each client site with the replica that is there."""
+    geography = run.settings.geography
+    operations = measured(table, window_of(run.settings))
+    replicas = {
+        geography.places[place]: dict(zip(OF_REPLICA, replica_cells(numbers, replica), strict=True))
+        for replica, place in enumerate(geography.replicas)
+    }
+
+    found = {ALL: _of_all_sites(run, numbers, table, replicas)}
+    for number, place in enumerate(geography.clients):
+        site = geography.places[place]
+        own = operations[column(operations, "site") == number]
+        found[site] = {"fast_share": fast_share(own), **replicas.get(site, {})}
+    return {site: tuple(map(cells.get, RUN_COLUMNS)) for site, cells in found.items()}
+
+
+def _of_all_sites(run: Run, numbers: Numbers, table: Table, replicas: dict[str, dict[str, Any]]) -> dict[str, Any]:
+    cells: dict[str, Any] = {"fast_share": numbers.fast_share, "commits": numbers.commits}
+    cells.update(zip(BUSIEST, busiest_resource([*replicas], numbers.usage), strict=True))
+    for name in OF_REPLICA:
+        cells[name] = max((own[name] for own in replicas.values() if own[name] is not None), default=None)
+
+    workload = run.settings.workload
+    if run.shares and workload.keys == "conflict" and 0 < workload.conflict < 100:
+        cells.update(populations([(table, window_of(run.settings))], run.shares))
+    return cells
