@@ -68,7 +68,7 @@ def _site_rows(study: StudyValues, measure: Measure) -> Frame:
 
 def _cell(study: StudyValues, measure: Measure, seeds: Series) -> str:
     if measure.column in _SHARES:
-        return percent(seeds.mean())
+        return percent(seeds.mean()) if measure is AVAILABILITY else f"{seeds.mean():.1%}"
 
     def text(ms: float) -> str:
         if study.kind == "failover":
