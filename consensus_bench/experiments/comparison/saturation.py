@@ -17,7 +17,10 @@ LIGHT_LOAD: Final = "light_load"
 """The name of the scenario's workload with fewer clients, which a saturated comparison adds."""
 LIGHT_COLUMN: Final = "light_clients"
 _SATURATED: Final = 0.9
-"""A closed loop leaves even its bottleneck idle at times, while all its clients wait for the same fsync."""
+_BUSY: Final = 0.75
+_QUEUEING: Final = 2.0
+"""Clients that wait for the same fsync leave even their bottleneck idle at times. So a resource that is only ``_BUSY``
+counts too, if operations take this many times as long as on idle machines."""
 
 
 def relieving_clients(settings: Settings, numbers: Numbers) -> int | None:
@@ -30,12 +33,14 @@ def relieving_clients(settings: Settings, numbers: Numbers) -> int | None:
 
     lagging = {replica for replica, lag in enumerate(numbers.lags) if lag.grows}  # these do not set the pace
     pacing = [usage for replica, usage in enumerate(numbers.usage) if replica not in lagging]
-    if not any(usage.limiting(resource) >= _SATURATED for usage in pacing for resource in RESOURCES_THAT_LIMIT):
-        return None
+    utilization = max((usage.limiting(name) for usage in pacing for name in RESOURCES_THAT_LIMIT), default=0.0)
 
-    one_client = replace(settings, workload=replace(workload, clients=1))
-    client_ops = max(rate_of(one_client), numbers.throughput_ops / workload.clients)
-    return light_clients(numbers.throughput_ops, client_ops)
+    client_ops = numbers.throughput_ops / workload.clients
+    idle_client_ops = rate_of(replace(settings, workload=replace(workload, clients=1)))
+    is_queueing = idle_client_ops >= _QUEUEING * client_ops
+    if utilization < (_BUSY if is_queueing else _SATURATED):
+        return None
+    return light_clients(numbers.throughput_ops, max(client_ops, idle_client_ops))
 
 
 def saturated_protocols(runs: Iterable[Run], results: Mapping[str, Result]) -> dict[str, int]:
