@@ -116,6 +116,7 @@ def test_every_changed_default_is_migrated(release):
     former = former | {"workload": {"preloaded": False, **former["workload"]}}  # no release had a load phase
     upgraded = make_scenario({"version": 9})
     current |= {"topology": upgraded.topology, "workload": msgspec.to_builtins(upgraded.workload)}
+    current["method"] = upgraded.method
     assert {key: current.get(key) for key in former} == former  # saved studies and plans rely on these
 
 
