@@ -209,6 +209,14 @@ def test_the_report_has_a_diagram_and_a_replayable_trace(tmp_path: Path, golden:
 
 
 @pytest.mark.slow
+def test_the_page_of_one_variant_has_its_verdict_without_a_summary(tmp_path: Path) -> None:
+    passed = Finding(verdict=HOLDS, detail="checked 10 states")
+    outcome = AttackResult(attack=ATTACKS["flexible-quorums"], found=passed, control=passed, seconds=0)
+    page = write_attack_report([outcome], tmp_path).with_name("report.md").read_text(encoding="utf-8")
+    assert re.findall(r"^## (.*)", page, re.MULTILINE) == ["flexible-quorums", "Notation"]
+    assert page.count(headline([outcome])) == 1
+
+
 def test_an_unexpected_verdict_or_a_failed_control_is_reported() -> None:
     outcome = outcome_of("no-phase-1")
     wrong = msgspec.structs.replace(outcome, attack=msgspec.structs.replace(outcome.attack, expected=HOLDS))

@@ -1,6 +1,7 @@
 """A study keeps its sites apart, and puts what is compared into one chart or on one scale."""
 
 import json
+import math
 from itertools import product
 
 import pandas as pd
@@ -9,7 +10,7 @@ import run_folder
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.study.curves import Line, PlotSpec, _styles
+from consensus_bench.report.study.curves import Curves, Line, PlotSpec, _styles
 from consensus_bench.report.study.notes import moving_clients
 from consensus_bench.report.study.sections import StudyReport, next_command
 from consensus_bench.report.study.sites import site_tables
@@ -99,6 +100,12 @@ def test_lines_differ_without_colour(protocols, variants, are_joined):
     lines = [Line(f"p{protocol}", f"v{variant}") for protocol in range(protocols) for variant in range(variants)]
     styles = _styles(lines, are_joined=are_joined).values()
     assert len({(each["marker"], each.get("fillstyle"), are_joined and each["ls"]) for each in styles}) == len(lines)
+
+
+def test_markers_at_a_name_stand_side_by_side_even_if_a_line_is_unbounded():
+    lines = {Line("raft", f"y {n}"): {"a": {1: ms}} for n, ms in enumerate((5.0, math.inf, 5.0))}
+    figure = Curves.of(PlotSpec("x"), lines, {}, outages=False).figure()
+    assert [x for points in drawn(figure).values() for x, _ in points] == pytest.approx([-0.2, 0.2])
 
 
 def test_the_share_of_reads_is_no_metric_of_reads():
