@@ -66,3 +66,33 @@ def test_the_cluster_stays_safe_and_recovers_from_a_fault_while_messages_are_hel
     assert {check.verdict for check in result.checks} == {"holds"}
     answered_s = column(table, "answered_ns") / 1e9
     assert np.sum((answered_s > 6) & (answered_s < 7)) > 60
+
+
+BUSY = {"profile": {"fsync_ms": 5, "fsync_cv": 0.5}, "duration": 1.5}
+
+
+@pytest.mark.slow
+def test_a_held_request_is_not_overtaken():
+    """A follower forwards a client's writes in their order, so they also execute in it."""
+    _, table = measured({"rate": 300, "reads": 0}, {}, client_sites=["us-east-1b"], **BUSY)
+    executed_ns = column(table, "executed_ns")[np.argsort(column(table, "sent_ns"))]
+    assert len(executed_ns) > 200
+    assert np.all(np.diff(executed_ns) >= 0)
+
+
+@pytest.mark.slow
+def test_one_group_waits_as_long_as_the_plain_protocol():
+    grouped = fsyncs({"rate": 400}, {"groups": 1}, protocols=["raft-etcd+groups"], **BUSY)
+    assert grouped == pytest.approx(fsyncs({"rate": 400}, {}, **BUSY), rel=0.01)
+
+
+@pytest.mark.slow
+def test_a_relayed_response_waits_for_the_fsync_in_progress():
+    """The other two replicas commit at once, so a write takes the rest of one fsync to leave, and one to return."""
+    settings = {
+        "profile": {"fsync_ms": 0.5, "fsync_cv": 0}, "client_sites": ["us-east-1a", "us-east-1b"],
+        "protocols": ["raft"], "faults": [f"slow-fsync:us-east-1b@0,factor={FSYNC_MS / 0.5}"],
+    }  # fmt: skip
+    _, table = measured({"rate": 300, "reads": 0}, {"sync_in_loop": True}, **settings)
+    latency_ms = (column(table, "answered_ns") - column(table, "sent_ns")) / 1e6
+    assert np.mean(latency_ms[column(table, "site") == 1]) / FSYNC_MS == pytest.approx(1.5, abs=0.15)
