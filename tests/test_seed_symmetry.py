@@ -29,7 +29,8 @@ CASES = {
     "hot key": DRAWN | {"protocols": ["epaxos"], "conflict": 50, "duration": 6},
     "open loop": DRAWN | {"clients": None, "rate": 30, "duration": 4},
 }
-TRIALS = {"leader crash": {}, "follower crash": {"sites": "Ohio,Oregon,Dublin", "faults": ["crash:follower"]}}
+QUICK = {"election_timeout": "300,400", "client_timeout": 500}
+TRIALS = {"leader crash": {}, "follower crash": QUICK | {"sites": DRAWN["sites"], "faults": ["crash:follower"]}}
 every_case = pytest.mark.parametrize("case", slow_except(CASES, "drawn target"))
 
 
@@ -114,6 +115,14 @@ def test_the_latencies_of_a_comparison(run, case):
     assert whole.latencies()["latency_ms"].mean() == pytest.approx(expected, rel=0.01)
 
 
+@pytest.mark.slow
+def test_there_is_no_mean_if_each_seed_cuts_off_another_site(tmp_path):
+    settings = SMALL | DRAWN | {"faults": ["partition:follower@0"], "clients": 2}
+    result = consensus_bench.compare(**settings, no_sweeps=True, out=tmp_path)
+    assert sites_of(result.run)["count"].all()
+    assert result.scores["execute_mean_ms"].isna().all()
+
+
 def test_the_plain_columns_count_each_operation_once(run):
     whole, *_ = run("compare", "drawn target")
     stored = whole.summary.query("seed == 'ALL' and metric == 'execute'").set_index("site")["mean_ms"]
@@ -174,3 +183,16 @@ def test_a_failover_run_and_its_latencies(run, case):
         whole, *singles = (weighted_mean(each.latencies(weighted=True).query(period)) for each in results)
         assert whole == pytest.approx(np.mean(singles))
         assert results[0].latencies().query(period)["latency_ms"].mean() == pytest.approx(whole, rel=0.01)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_a_plan_has_the_latency_of_its_scenarios_first_seed(tmp_path):
+    settings = {"candidates": ["Ohio", "Oregon", "Dublin"], "replicas": 3, "protocols": ["raft"], "jobs": 1}
+    plan = consensus_bench.plan({"Ohio": 1, "Dublin": 3}, **settings, rate=20, out=tmp_path / "plan")
+    result = consensus_bench.compare(plan.scenario, no_sweeps=True, jobs=1, seed=1, out=tmp_path / "compare")
+    simulated = plan.plan.validations[0]
+    by_site = (
+        result.latencies(weighted=True).query("protocol == 'raft'").groupby("city", observed=True)["latency_ms"].mean()
+    )
+    assert simulated.mean_ms == pytest.approx((by_site["Ohio"] + 3 * by_site["Dublin"]) / 4)
