@@ -6,7 +6,7 @@ SOURCES is an unpacked release (``git archive``). The exported interface is writ
 ``__all__`` to NAME.exports.xz, all public definitions to NAME.definitions.xz, the fields of the named tuples to
 NAME.tuples.json, the output to NAME.tar.xz, and the release's own mutants, examples, notebooks and scripts to
 NAME.programs.tar.xz. NAME.plan.msgpack belongs to the study in NAME.tar.xz. NAME.outputs.json has the columns and
-rows of the runs in outputs.py, and NAME.gates.tar.xz a baseline and the exit statuses of the ``GATES``.
+rows of the runs in outputs.py, and NAME.gates.tar.xz the baselines and exit statuses of ``GATES`` and ``BUILDS``.
 Files that exist are kept. Never edit them.
 """
 
@@ -60,6 +60,27 @@ GATES = (
     "diff baseline slower --threshold 2%",
 )
 """The steps of a build, which has the folder ``baseline`` from ``BASELINE``."""
+FAR = "--sites Virginia,Oregon,Dublin --protocols raft"
+ZONES = "--sites Virginia:3 --protocols raft,epaxos"
+EUROPE = "Frankfurt,Stockholm,Dublin"
+PLAN = f"plan --users {EUROPE} --candidates {EUROPE} --protocols raft --read-percent 80 --no-proof --out planned"
+BUILDS = {
+    "one-region": (f"compare {ZONES} --rate 300 --duration 2 --no-sweeps", "p50_ms=10", "p50_ms=1"),
+    "saturated": (f"compare {ZONES} --size 64KB --duration 1.5 --runs 2 --no-sweeps", "p99_ms=100", "mean_ms=10"),
+    "drawn-fault": (f"compare {FAR} --clients 3 --fault slow-link:follower@4 --no-sweeps", "p50_ms=900", "p50_ms=50"),
+    "drawn-leader": (f"compare {FAR} --clients 3 --leader none --no-sweeps", "p50_ms=400", "p50_ms=50"),
+    "failover": (f"failover {FAR} --clients 2 --runs 5", "downtime_ms=9000", "downtime_ms=500"),
+    "zone-failover": (f"failover {ZONES} --rate 50 --runs 3", "downtime_ms=9000", "downtime_ms=500"),
+    "throughput": (
+        f"throughput {FAR} --set profile.receive_us=2000 --no-sweeps",
+        "max_throughput_ops=50",
+        "max_throughput_ops=5000",
+    ),
+    "elections": ("elections --protocol raft --trials 50", "p50_ms=5000", "p50_ms=10"),
+    "study": ("study --sites Virginia:3 --protocols raft --runs 2 --vary rate=100,200", "p99_ms=50", "p50_ms=1"),
+    "plan": ("compare planned/plan.toml --no-sweeps", "write_p99_ms=150", "write_p50_ms=5"),
+}
+"""Baseline's folder -> its command, a limit that it meets, and one that it exceeds. ``PLAN`` writes ``planned``."""
 MAIN = (sys.executable, "-c", "from consensus_bench.cli import main; main()")
 COPIED = {
     "docs/examples": "examples",
@@ -164,13 +185,39 @@ def record_outputs(_sources, name):
     (HERE / f"{name}.outputs.json").write_text(json.dumps(listing, indent=1) + "\n", encoding="utf-8")
 
 
+def statuses_of(lines):
+    return {line: subprocess.run([*MAIN, *line.split()], check=False).returncode for line in lines}
+
+
+def record_build(folder, command, met, exceeded):
+    """Write a baseline, and return the exit statuses of a build that repeats its command and its saved scenario."""
+    setup = [PLAN] if "planned/" in command else []
+    assert not any(statuses_of([*setup, f"{command} {QUIET} --limit {met} --out baselines/{folder}"]).values())
+    shutil.rmtree("planned", ignore_errors=True)
+
+    steps = (
+        *setup,
+        f"{command} {QUIET} --limit {met} --out {folder}-typed",
+        f"diff baselines/{folder} {folder}-typed",
+        f"{command.split()[0]} baselines/{folder}/scenario.toml {QUIET} --limit {exceeded} --out {folder}-saved",
+        f"diff baselines/{folder} {folder}-saved",
+    )
+    return statuses_of(steps)
+
+
 def record_gates(_sources, name):
-    """Archive the baseline, and the exit status of each of the ``GATES``."""
+    """Archive the baselines, and the exit status of each step of the ``GATES`` and the ``BUILDS``."""
     subprocess.run([*MAIN, *BASELINE.split(), "--out", "baseline"], check=True)
-    statuses = {line: subprocess.run([*MAIN, *line.split()], check=False).returncode for line in GATES}
-    Path("gates.json").write_text(json.dumps({"baseline": BASELINE, "statuses": statuses}, indent=1), encoding="utf-8")
+    gates = {
+        "baseline": BASELINE,
+        "statuses": statuses_of(GATES),
+        "builds": {folder: record_build(folder, *build) for folder, build in BUILDS.items()},
+    }
+    Path("gates.json").write_text(json.dumps(gates, indent=1), encoding="utf-8")
+
+    files = [file for folder in ("baseline", "baselines") for file in Path(folder).rglob("*") if file.is_file()]
     with tarfile.open(HERE / f"{name}.gates.tar.xz", "w:xz") as archive:
-        for file in (Path("gates.json"), *sorted(Path("baseline").iterdir())):
+        for file in (Path("gates.json"), *sorted(files)):
             archive.add(file)
 
 
