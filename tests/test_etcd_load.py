@@ -13,7 +13,9 @@ def test_the_table_is_current():
 
 @pytest.mark.slow
 def test_the_preset_predicts_etcd_at_four_writes_per_fsync():
-    recorded = etcd_load.means_ms().loc[500, 4]
-    mean_ms = measure(etcd_load.run_of(etcd_load.PRESET, 500, 4))[0].numbers.execute.mean_ms
-    assert mean_ms == pytest.approx(recorded[etcd_load.PRESET], rel=0.02)
-    assert mean_ms == pytest.approx(recorded[etcd_load.ETCD], rel=0.15)
+    by_kind = measure(etcd_load.run_of(etcd_load.PRESET, 500, 4))[0].numbers.by_kind
+    for kind in ("write", "read"):
+        recorded = etcd_load.means_ms(kind=kind).loc[500, 4]
+        mean_ms = by_kind[f"{kind}_execute"].mean_ms
+        assert mean_ms == pytest.approx(recorded[etcd_load.PRESET], rel=0.02)
+        assert mean_ms == pytest.approx(recorded[etcd_load.ETCD], rel=0.15)

@@ -89,8 +89,8 @@ def test_the_readme_has_commands() -> None:
     assert {"plan", "compare", "failover", "break", "soak", "topology"} <= names
 
 
-def test_the_readme_has_three_entry_points() -> None:
-    assert [line.split()[0] for line in COMMAND.findall(TEXT)] == ["compare", "plan", "break"]
+def test_the_readme_has_four_entry_points() -> None:
+    assert [line.split()[0] for line in COMMAND.findall(TEXT)] == ["compare", "soak", "plan", "break"]
 
 
 def block(text: str, name: str) -> str:
@@ -101,9 +101,10 @@ def test_the_readme_has_at_most_750_words() -> None:
     assert len(TEXT.split()) <= 750
 
 
-def test_the_readme_has_one_finding_per_metric() -> None:
-    metrics = [re.findall(r"\w+", finding)[0] for finding in block(TEXT, "findings").splitlines()]
-    assert metrics == ["Latency", "Throughput", "Failover"]
+def test_the_readme_has_each_metric_and_four_points_on_trust() -> None:
+    metrics = re.findall(r"\*\*(.+?)\*\*", block(TEXT, "findings"))
+    assert metrics == ["Commit latency", "Maximum throughput", "Downtime"]
+    assert len(block(TEXT, "accuracy").splitlines()) == 4
 
 
 def test_the_citation_names_the_current_version() -> None:

@@ -145,7 +145,9 @@ def _etcd_stalls() -> list[str]:
 
 
 def _etcd_under_load() -> list[str]:
-    latency = "mean: " + error_cell(etcd_load.errors(etcd_load.ETCD))
+    latency = "; ".join(
+        f"mean {kind}: {error_cell(etcd_load.errors(etcd_load.ETCD, kind=kind))}" for kind in ("write", "read")
+    )
     return ["etcd", "Live, one region, busy disks", "No", latency, "", ""]
 
 

@@ -1,4 +1,4 @@
-"""Compares the mean latency of raft-etcd in one region with that of etcd and of its library, by the load on the disks.
+"""Compares the mean latencies of raft-etcd in one region with those of etcd and its library, by the load on the disks.
 
 The part "measure" runs the etcd on the PATH, and delays each sync of its log by so long that the host hardly counts.
 The part "simulate" needs Go. The part "render" rewrites the table in docs/validation.md.
@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import struct
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,7 +18,8 @@ import pandas as pd
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import Result, Run, measure
+from consensus_bench.experiments.metrics.by_kind import samples_by_kind, summarise_by_kind
+from consensus_bench.experiments.runs.measure import Result, Run, measure, window_of
 from consensus_bench.live.etcd.binary import Binary, find_etcd
 from consensus_bench.live.etcd.cluster import EtcdCluster
 from consensus_bench.live.etcd.disk import StallableDisk, check_can_stall
@@ -35,6 +37,8 @@ _LOADS: Final = (0.3, 1, 2, 4, 10)
 _DELAYED_MS: Final = 500
 _FSYNCS_PER_RUN: Final = {_DELAYED_MS: 400, 5: 1200, 1: 1200}
 """The length of a run, by its fsync time in ms."""
+_MEANS: Final = {"write": "mean_ms", "read": "read_mean_ms"}
+"""The column of each kind of operation."""
 _TOLERANCE: Final = 0.15
 _POINT: Final = ["fsync_ms", "writes_per_fsync"]
 _THREAD_AND_FILE: Final = struct.Struct("8xI20xQ")
@@ -64,12 +68,13 @@ class _DelayedRun(LiveRun):
 
 
 def run_of(protocol: str, fsync_ms: int, load: float) -> Run:
-    """Return Poisson writes at three members. Delayed syncs take a constant time, and need longer timeouts."""
+    """Return as many Poisson reads as writes at three members. Delayed syncs are constant, and need longer timeouts."""
     scenario: dict[str, Any] = {
         "protocols": [protocol],
         "sites": ["us-east-1:3"],
         "profile": {"fsync_ms": fsync_ms},
-        "workload": {"rate": 1000 * load / fsync_ms, "swaps": 0, "preloaded": False},
+        "workload": {"rate": 2000 * load / fsync_ms, "reads": 0.5, "swaps": 0, "preloaded": False},
+        "options": {"*": {"reads": "index"}},
         "seeds": 1,
         "warmup": 0.1 + 10 * fsync_ms / 1000,
         "duration": 0.1 + _FSYNCS_PER_RUN[fsync_ms] * fsync_ms / 1000,
@@ -79,16 +84,19 @@ def run_of(protocol: str, fsync_ms: int, load: float) -> Run:
     }
     if fsync_ms == _DELAYED_MS:
         scenario["profile"]["fsync_cv"] = 0
-        scenario["options"] = {"*": {"heartbeat_ms": 2500, "election_timeout_ms": [12_500, 25_000]}}
+        scenario["options"]["*"] |= {"heartbeat_ms": 2500, "election_timeout_ms": [12_500, 25_000]}
     return plan(prepare(make_scenario(scenario)))[0]
 
 
-def _row(system: str, fsync_ms: float, load: float, result: Result) -> dict[str, Any]:
+def _row(system: str, fsync_ms: int, load: float, result: Result, operations: Any) -> dict[str, Any]:
     if result.numbers is None or any(check.verdict != "holds" for check in result.checks):
         raise SystemExit(f"{system} at {load} writes per fsync: {result.checks}")
-    latencies = result.numbers.execute
+
+    window = window_of(run_of(PRESET, fsync_ms, load).settings)
+    kinds = summarise_by_kind([samples_by_kind(operations, window, "execute", ["read", "write"])])
     point = {"system": system, "fsync_ms": fsync_ms, "writes_per_fsync": load}
-    return point | {"writes": latencies.count, "mean_ms": round(latencies.mean_ms, 2)}
+    counts = {f"{kind}s": kinds[kind].count for kind in _MEANS}
+    return point | counts | {column: round(kinds[kind].mean_ms, 2) for kind, column in _MEANS.items()}
 
 
 def _measure(folder: Path) -> None:
@@ -97,41 +105,42 @@ def _measure(folder: Path) -> None:
     rows = []
     for load in _LOADS:
         run = _DelayedRun(run_of(PRESET, _DELAYED_MS, load).settings)
-        row = _row(ETCD, _DELAYED_MS, load, run.measure()[0])
+        row = _row(ETCD, _DELAYED_MS, load, *run.measure())
         rows.append(row | {"version": binary.version, "timer_lag_ms": round(run.host.timer_lag_ms, 1)})
     pd.DataFrame(rows).to_csv(folder / "measured.csv", index=False)
 
 
 def _simulate(folder: Path) -> None:
     points = [(protocol, ms, load) for protocol in (PRESET, LIBRARY) for ms in _FSYNCS_PER_RUN for load in _LOADS]
-    rows = [_row(*point, measure(run_of(*point))[0]) for point in points]
+    rows = [_row(*point, *measure(run_of(*point))) for point in points]
     pd.DataFrame(rows).to_csv(folder / "simulated.csv", index=False)
 
 
-def means_ms(folder: Path = FOLDER) -> pd.DataFrame:
+def means_ms(folder: Path = FOLDER, kind: str = "write") -> pd.DataFrame:
     """Return the mean latencies, with a column for each system and a row for each fsync time and load."""
     runs = pd.concat(pd.read_csv(folder / name) for name in ("measured.csv", "simulated.csv"))
-    return runs.pivot_table(index=_POINT, columns="system", values="mean_ms")
+    return runs.pivot_table(index=_POINT, columns="system", values=_MEANS[kind])
 
 
-def errors(reference: str, folder: Path = FOLDER) -> pd.Series:
+def errors(reference: str, folder: Path = FOLDER, kind: str = "write") -> pd.Series:
     """Return the preset's relative errors against ``ETCD`` or ``LIBRARY``, by fsync time and load."""
-    means = means_ms(folder)
+    means = means_ms(folder, kind)
     return (means[PRESET] / means[reference] - 1).dropna()
 
 
 def table_of(folder: Path) -> str:
     """Tabulate each reference's mean and the preset's error. Errors beyond the tolerance are bold."""
-    means = means_ms(folder)
+    references = [(ETCD, _DELAYED_MS), *((LIBRARY, ms) for ms in _FSYNCS_PER_RUN)]
     rows = []
-    for reference, fsync_ms in [(ETCD, _DELAYED_MS), *((LIBRARY, ms) for ms in _FSYNCS_PER_RUN)]:
+    for kind, (reference, fsync_ms) in product(_MEANS, references):
+        means = means_ms(folder, kind)
         decimals = 0 if fsync_ms == _DELAYED_MS else 1
         cells = []
-        for load, error in errors(reference, folder).loc[fsync_ms].items():
+        for load, error in errors(reference, folder, kind).loc[fsync_ms].items():
             cell = f"{means[reference].loc[fsync_ms, load]:,.{decimals}f} ms, {100 * error:+z.0f} %"
             cells.append(cell if abs(error) <= _TOLERANCE else f"**{cell}**")
-        rows.append([reference, f"{fsync_ms} ms", *cells])
-    return table(["Reference", "fsync", f"{_LOADS[0]} writes per fsync", *map(str, _LOADS[1:])], rows)
+        rows.append([kind, reference, f"{fsync_ms} ms", *cells])
+    return table(["Kind", "Reference", "fsync", f"{_LOADS[0]} writes per fsync", *map(str, _LOADS[1:])], rows, 2)
 
 
 def _render(folder: Path) -> None:

@@ -10,7 +10,7 @@ from consensus_bench.report import load, print_summary
 from tools.results.accuracy import table_by_protocol, table_by_system
 from tools.results.findings import further_findings, main_findings
 from tools.results.pages import RESULTS, ROOT, replace_block
-from tools.results.trust import trust_section
+from tools.results.trust import trust_section, trust_summary
 
 
 def _scorecard() -> str:
@@ -23,10 +23,10 @@ def blocks() -> dict[str, dict[str, str]]:
     """Return the generated texts, by the path of their page and the name of their block."""
     run = load(RESULTS / "reference")
     return {
-        "README.md": {"findings": main_findings(run), "accuracy": trust_section()},
+        "README.md": {"findings": main_findings(run), "accuracy": trust_summary()},
         "docs/tutorial.md": {"scorecard": _scorecard()},
         "docs/findings.md": {"findings": further_findings(run)},
-        "docs/validation.md": {"accuracy": f"{table_by_system()}\n\n{table_by_protocol()}"},
+        "docs/validation.md": {"trust": trust_section(), "accuracy": f"{table_by_system()}\n\n{table_by_protocol()}"},
     }
 
 
