@@ -5,6 +5,7 @@ import re
 import pytest
 from model_system import ROUND, probe
 from msgspec.structs import replace
+from small import search_only
 
 import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
@@ -130,3 +131,14 @@ def test_a_study_advises_a_load_with_which_it_ranks_every_row(tmp_path):
     assert advised.results["light_clients"].isna().all()
     assert {each.winners for each in advised.decisions.values()} == {("raft",)}
     assert {each.winners for each in studied("chosen", clients=10).decisions.values()} == {("epaxos",)}
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_the_other_workloads_have_the_light_load(tmp_path, monkeypatch):
+    search_only(monkeypatch)
+    europe = {"sites": ["Frankfurt", "Paris", "London"], "size": "128KB", "duration": 2, "protocols": ["raft"]}
+    run = compared(tmp_path, load_rates="auto", **europe)
+    ms = {row.key: row.mean.ms["raft"] for row in by_workload(run)}
+    assert ms["light_load"] < ms["execute"] / 2
+    assert [ms["hot_key"], ms["best_sites"]] == pytest.approx([ms["light_load"]] * 2, rel=0.1)
