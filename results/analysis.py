@@ -13,9 +13,11 @@
 # %% [markdown]
 # # Raft or EPaxos in your regions?
 #
-# This notebook compares the two protocols on a simulated WAN. It needs only the package: run `pip install .` in a
-# clone, in the kernel's environment. The runs are short, so raise `runs` and `duration` before you publish a number.
-# Each call writes a folder under `results/runs`.
+# This notebook compares the two protocols on a simulated WAN. Raft sends every write through its leader. EPaxos has no
+# leader: any replica commits writes, but those to the same key wait for each other.
+#
+# It needs only the package: run `pip install .` in a clone, in the kernel's environment. The runs are short, so raise
+# `runs` and `duration` before you publish a number. Each call writes a folder under `results/runs`.
 
 # %%
 import matplotlib.pyplot as plt
@@ -26,23 +28,19 @@ import consensus_bench
 cluster = {"protocols": ["raft", "epaxos"], "sites": ["Virginia", "Oregon", "Frankfurt", "Mumbai", "Tokyo"]}
 settings = {**cluster, "clients": 5, "runs": 3, "duration": 10}
 result = consensus_bench.compare(**settings)
-result
-
-# %% [markdown]
-# `scores` has the same table as numbers. `winners` has the verdicts, and `plot` draws each metric.
-# `consensus_bench.load(folder)` opens a run of the command line in the same way.
-
-# %%
-result.scores.round(1).T
-
-# %%
-[(each["metric"], each["where"], each["kind"], each["winners"]) for each in result.winners]
 
 # %%
 figure, panels = plt.subplots(3, figsize=(8, 9), layout="constrained", gridspec_kw={"hspace": 0.1})
 for metric, axes in zip(["latency", "throughput", "failover"], panels, strict=True):
     result.plot(metric, ax=axes).set_title(metric.capitalize(), loc="left", fontweight="bold")
 plt.show()
+
+# %% [markdown]
+# The result shows the verdicts, their causes and the scorecard. `result.winners` has the verdicts as data, and
+# `result.scores` the numbers. `consensus_bench.load(folder)` opens a run of the command line in the same way.
+
+# %%
+result
 
 # %% [markdown]
 # ## The latency distribution
@@ -178,4 +176,5 @@ with plt.rc_context({"font.family": "serif", "font.size": 8, "pdf.fonttype": 42,
     plt.show()
 
 # %%
-print(result.scores.T.to_latex(float_format="%.0f", escape=True))
+headlines = ["execute_mean_ms", "execute_p99_ms", "max_throughput_best_ops", "failover_other_sites_ms"]
+print(result.scores[headlines].T.to_latex(float_format="%.0f", escape=True))
