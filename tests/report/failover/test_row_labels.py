@@ -24,7 +24,7 @@ GROUPS = {
     f"crash-site:{VIRGINIA}@2": {"surviving sites": [OHIO, OREGON]},
     BROKEN_LINK: {"worst-hit site": [OREGON], "other sites": [VIRGINIA, OHIO], "all sites": [*SHARES]},
     f"slow-link:{OREGON}@2,delay=0.6s": {
-        "worst-hit site": [OREGON], "other sites": [VIRGINIA, OHIO], "all sites": [*SHARES],
+        "worst-hit site": [OREGON], "other sites": [VIRGINIA, OHIO], "fault's site": [OREGON],
     },
 }  # fmt: skip
 
@@ -54,8 +54,9 @@ def recomputed(key, rows):
         return rows.loc[is_after, "latency_ms"].max()
     if key == "delayed_ops_share":
         return mean_by_shares(rows.assign(late=rows["latency_ms"] > 1000)[issued_s.between(0, 0.25)], "late")
+    when = key.partition("mean_")[2]
     is_second_half = issued_s >= DURATION_S - rows["time_s"]
-    return mean_by_shares(rows[{"mean_before_ms": ~is_after, "mean_after_ms": is_second_half}[key]], "latency_ms")
+    return mean_by_shares(rows[{"before_ms": ~is_after, "after_ms": is_second_half}[when]], "latency_ms")
 
 
 @pytest.mark.slow
