@@ -40,6 +40,7 @@ def test_break_refuses_bad_names_before_it_writes(names, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_liveness_returns_what_it_writes(tmp_path):
     result = consensus_bench.liveness(network="fifo", window=3, fairness=["weak", "every-choice"], out=tmp_path)
     assert (result.livelocks, result.exhaustive) == ({"weak": True, "every-choice": False}, True)

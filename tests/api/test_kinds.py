@@ -147,6 +147,7 @@ def test_the_declared_tables_are_those_of_the_reader(kind, declared, finished):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_mypy_knows_the_tables_and_rejects_misspelled_ones(tmp_path):
     valid = [
         "compare().load",

@@ -46,6 +46,7 @@ SHORT = "duration=1, warmup=0.2, seeds=2, load_rates=[], conflict_levels=[], wor
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_class_defined_in_a_notebook_can_be_benchmarked(tmp_path: Path) -> None:
     """The class uses message types from another cell. Extracting it must not rerun unrelated statements.
 
@@ -73,6 +74,7 @@ def test_a_class_defined_in_a_notebook_can_be_benchmarked(tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_script_needs_no_main_guard(tmp_path: Path) -> None:
     """Neither the worker processes nor loading the class run the script again."""
     end = f"print('once')\nprint(cb.compare(protocols=[FixedPrimary], {SHORT}, out='run').ok)\n"
@@ -115,6 +117,7 @@ def test_registered_classes_are_identified_by_name_and_others_by_file() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_every_kind_of_run_loads_and_displays_its_summary(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     consensus_bench.elections(runs=20, out=tmp_path / "elections", jobs=1)

@@ -186,6 +186,7 @@ def test_importing_the_package_loads_no_library():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_class_in_a_notebook_cell_is_model_checked():
     from nbclient import NotebookClient
     from nbformat.v4 import new_code_cell, new_notebook
@@ -208,6 +209,7 @@ def test_a_class_in_a_notebook_cell_is_model_checked():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_mypy_sees_the_signatures():
     lines = [
         "import consensus_bench as cb",
