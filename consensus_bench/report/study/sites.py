@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from statistics import median_low
 from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
@@ -77,4 +78,4 @@ def _cell(study: StudyValues, measure: Measure, seeds: Series) -> str:
 
     if seeds.max() > _RANGE_RATIO * seeds.min():
         return f"{text(seeds.min())} to {text(seeds.max())}"
-    return text(seeds.quantile(0.5, interpolation="lower") if study.kind == "failover" else seeds.mean())
+    return text(median_low(seeds) if study.kind == "failover" else seeds.mean())
