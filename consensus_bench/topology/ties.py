@@ -21,14 +21,9 @@ class Sites(NamedTuple):
     clients: Sequence[int]
 
     def tie_order(self, leader: int | None) -> tuple[int, ...]:
-        """Return the replica numbers with ``leader`` first, and the others by name.
-
-        Without a leader, the first zone of the first replica's region takes its place.
-        """
-        by_name = sorted(range(len(self.replicas)), key=lambda replica: self.names[self.replicas[replica]])
-        if leader is None:
-            leader = next(r for r in by_name if self._region(self.replicas[r]) == self._region(self.replicas[0]))
-        return tuple(sorted(by_name, key=lambda replica: replica != leader))
+        """Return the replica numbers with ``leader`` first, and the others by name."""
+        numbers = range(len(self.replicas))
+        return tuple(sorted(numbers, key=lambda replica: (replica != leader, self.names[self.replicas[replica]])))
 
     def distance_ns(self, client: int, replica: int) -> int:
         """Return the RTT from a site to the replica with this number, or -1 if it is the local one."""
