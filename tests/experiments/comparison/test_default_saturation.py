@@ -142,3 +142,25 @@ def test_the_other_workloads_have_the_light_load(tmp_path, monkeypatch):
     ms = {row.key: row.mean.ms["raft"] for row in by_workload(run)}
     assert ms["light_load"] < ms["execute"] / 2
     assert [ms["hot_key"], ms["best_sites"]] == pytest.approx([ms["light_load"]] * 2, rel=0.1)
+
+
+@pytest.mark.parametrize("threads", ["", "threadcount=10"])
+def test_a_ycsb_file_may_choose_the_clients_and_its_saved_scenario_does_not_need_it(threads, tmp_path):
+    ycsb, path = tmp_path / "workload", tmp_path / "scenario.toml"
+    ycsb.write_text(f"recordcount=100\n{threads}")
+    scenario = prepare(Source({}).settings(Scenario, ZONES | {"workload": str(ycsb)})).scenario
+    path.write_text(scenario_toml(with_chosen(scenario)))
+    ycsb.unlink()
+
+    saved = read_scenario(path).settings(Scenario, {})
+    assert saved.workload == scenario.workload
+    assert has_default_clients(saved) == has_default_clients(scenario) == (not threads)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_a_folder_is_not_reused_if_someone_else_chose_its_clients(tmp_path):
+    for given in ({}, {"clients": 10}, {}):
+        run = compared(tmp_path, size="256KB", **given)
+        assert bool(run.recorded.saturated) == bool(len(run.workloads)) == (not given)
+    assert compared(tmp_path, size="256KB").manifest == run.manifest
