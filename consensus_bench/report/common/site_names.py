@@ -4,28 +4,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable
-from typing import Final, TypeAlias
+from typing import TypeAlias
 
 from msgspec.structs import replace
 
+from consensus_bench.experiments.metrics.outage_causes import SITES_OF_CAUSE
 from consensus_bench.simulation.faults.kinds import ChangeMembers, Fault, HandOver
 
 Named: TypeAlias = Callable[[str], str]
 """Gives the reader's name for one site, and returns any other word unchanged."""
-_SITES_OF_CAUSE: Final = re.compile(
-    r"(?<=clients at ).+?(?= are cut off)"
-    r"|(?<=requests to ).+?(?= wait for)"
-    r"|(?:(?<=finished at )|(?<=, and at )).+?(?=, which)"
-    r"|(?<= on ).+?(?= and [\w-]+ on |;|$)"
-)
-"""Where the column ``cause`` lists sites (simulation/faults/causes.py). No release stores them separately."""
 
 
 def named_target(target: str, named: Named) -> str:
     """Rename the sites of a fault's target, such as "a,b | c"."""
     if named(target) != target:  # the name of one site may contain a separator
         return named(target)
-    return "".join(map(named, re.split(r"( ?[,|>] ?| and )", target)))
+    return "".join(map(named, re.split(r"( ?[,|>] ?| and | or )", target)))
 
 
 def named_fault(fault: Fault, named: Named) -> Fault:
@@ -39,7 +33,7 @@ def named_fault(fault: Fault, named: Named) -> Fault:
 
 def named_cause(cause: str, named: Named) -> str:
     """Rename the sites in a cell of the column ``cause``."""
-    return _SITES_OF_CAUSE.sub(lambda sites: named_target(sites[0], named), cause)
+    return SITES_OF_CAUSE.sub(lambda sites: named_target(sites[0], named), cause)
 
 
 def named_bottleneck(bottleneck: str, named: Named) -> str:
