@@ -15,6 +15,8 @@ _LEAST_GAP_MS: Final = 100
 _LEAST_STEP: Final = 0.25
 _LEAST_SPREADS: Final = 1.5
 """The gap exceeds that time, that share of the longest quick trial, and this many of their interquartile ranges."""
+_LEAST_EDGES: Final = 8
+"""Sparse trials leave wide gaps by chance. So on one side, the nearest trials must span this many times less."""
 
 
 def two_outcomes(times_ms: Iterable[float]) -> tuple[list[float], ...]:
@@ -27,4 +29,6 @@ def two_outcomes(times_ms: Iterable[float]) -> tuple[list[float], ...]:
 
 def _lie_apart(quick: Sequence[float], slow: Sequence[float]) -> bool:
     spread_ms = quantile(quick, 0.75) - quantile(quick, 0.25)
-    return slow[0] > quick[-1] + max(_LEAST_GAP_MS, _LEAST_STEP * quick[-1], _LEAST_SPREADS * spread_ms)
+    edge_ms = min(quick[-1] - quick[-_FEWEST_TRIALS], slow[_FEWEST_TRIALS - 1] - slow[0])
+    least_ms = max(_LEAST_GAP_MS, _LEAST_STEP * quick[-1], _LEAST_SPREADS * spread_ms, _LEAST_EDGES * edge_ms)
+    return slow[0] > quick[-1] + least_ms

@@ -143,6 +143,7 @@ def test_a_trace_is_replayed_in_full(tmp_path):
         ({"restart_after": 4}, (1, 2, 2)),
         ({"faults": ["partition:leader|*"]}, (0.5, 1, 2)),
         ({"faults": ["crash-leader", "disk-stall-leader"]}, (0.5, 1, 2)),
+        ({"faults": ["partition:leader|*"], "method": 2}, (1, 2, 2)),
         ({"faults": ["slow-fsync:leader"]}, (1, 2, 2)),
         ({"duration": 20}, (1, 5, 0)),
     ],

@@ -220,6 +220,12 @@ def test_a_busy_key_needs_30_trials(conflict, stalls, calm, needs_more):
     assert needs_more_stalls([stalled] * stalls + [unhurt] * calm) is needs_more
 
 
+@pytest.mark.parametrize("stalls", [4, 5])
+def test_under_method_2_a_busy_key_also_needs_5_stalls(stalls):
+    stalled, unhurt = (leaderless(ms, workload={"conflict": 10}) for ms in (900, 0))
+    assert needs_more_stalls([stalled] * stalls + [unhurt] * 26, method=2) is (stalls < 5)
+
+
 @pytest.mark.parametrize(
     ("rise_ms", "state", "settle_s", "expected"),
     [(8000, "recovered", 2, False), (10_000, "recovered", 2, True), (9000, "recovered", 2, False),

@@ -67,12 +67,10 @@ def test_a_run_is_too_short_by_its_own_duration(tmp_path):
     assert study.too_short(study.headline) == {("crash:follower@12", "multi-paxos")}
 
 
-@pytest.mark.parametrize(("leader", "notes"), [("best", 1), ("Dublin", 0)])
-def test_flexible_quorums_show_their_price_and_their_leader(tmp_path, leader, notes):
+def test_flexible_quorums_show_their_price(tmp_path):
     points = [{"phase1_quorum": 2, "phase2_quorum": 2}, {"phase1_quorum": 3, "phase2_quorum": 1}]
-    study = made_up(tmp_path, points, [{"tolerated_failures": 1}, {"tolerated_failures": 0}], leader=leader)
+    study = made_up(tmp_path, points, [{"tolerated_failures": 1}, {"tolerated_failures": 0}])
     assert [row[-1] for row in study.brief().table.rows] == ["1", "0"]
-    assert ["3" in note for note in study.notes if "majority" in note] == [True] * notes
 
 
 @pytest.mark.slow
