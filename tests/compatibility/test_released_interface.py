@@ -113,8 +113,8 @@ def test_every_changed_default_is_migrated(release):
             assert migrated.keys() <= current.keys()
             assert {option: (current | migrated)[option] for option in former} == former
     former, current = SNAPSHOTS[release]["scenario"], defaults(consensus_bench.Scenario)
-    former = former | {"workload": {"preloaded": False, **former["workload"]}}  # no release had a load phase
-    upgraded = make_scenario({"version": 9})
+    former = former | {"workload": {"preloaded": False, **former["workload"]}}  # early releases had no load phase
+    upgraded = make_scenario({"version": 9 if RELEASES.index(release) < RELEASES.index("0.11.0") else 10})
     current |= {"topology": upgraded.topology, "workload": msgspec.to_builtins(upgraded.workload)}
     current["method"] = upgraded.method
     assert {key: current.get(key) for key in former} == former  # saved studies and plans rely on these

@@ -58,8 +58,8 @@ def test_more_processes_do_not_shorten_the_longest_task():
         ("compare", data_with(rate=6000, duration=4, seeds=2, load_rates=[3000]), 9, ["--no-sweeps", "--runs"]),
         # 20 trials have their load for 2 s before the fault, half the client timeout, and 2 s after the recovery.
         ("failover", data_with(rate=600, duration=None, warmup=None, seeds=None), 11, ["--runs"]),
-        # Two protocols that elect a leader have 100 trials each.
-        ("failover", data_with(rate=600, duration=None, warmup=None, seeds=None, protocols=LEADERS), 110, ["--runs"]),
+        # Two protocols that elect a leader have 10 trials each, and a budget for 54 more of 3,300 operations.
+        ("failover", data_with(rate=600, duration=None, warmup=None, seeds=None, protocols=LEADERS), 70, ["--runs"]),
         # The pilots have 9,000 operations, and 2.5 probes of 6 s have 1,000 ops/s.
         ("throughput", data_with(profile={"execute_us": 1000}, duration=6), 4, []),
         ("elections", {"trials": 3000}, 5, ["--runs"]),
