@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from math import nan
 
 import pandas as pd
 import pytest
@@ -67,6 +68,13 @@ def test_the_verdict_and_each_site_have_latencies_that_occurred(state):
     assert numbers(*ending_sentences(sites.drop_duplicates("seed"), sites)) == [120, 3, 3]
     table = impact_table("", sites, {site: site for site in SITES})
     assert [float(row[-1]) for row in table.rows] == [3, 3, 120, 3, 120]
+
+
+def test_the_other_sites_keep_their_latency_if_a_trial_ends_too_soon_for_the_faults_site():
+    trials = trials_hitting("bbc", nan).assign(after_ops=nan)
+    after = {key: values["raft"] for key, _, values, _ in overview_rows(trials, SITES, None) if "after" in key}
+    expected = {"mean_after_ms": nan, "fault_site_mean_after_ms": nan, "other_sites_mean_after_ms": 3}
+    assert after == pytest.approx(expected, nan_ok=True)
 
 
 def test_the_trials_in_which_a_key_stopped_are_counted():
