@@ -956,9 +956,9 @@ class RepliesForFirstKeyOnly(QuorumReads):
         super().on_query_batch(epaxos, ctx, source, ReadQueryBatch(message.process, message.round, keys))
 
 
-UNSCORED = (RespondsBeforeFsync, JoinsQueryInFlight, RepliesForFirstKeyOnly)
+UNSCORED = (RespondsBeforeFsync,)
 MUTANTS: tuple[type[Mutant], ...] = (
-    ServesSwapsLocally,
+    ServesSwapsLocally, JoinsQueryInFlight, RepliesForFirstKeyOnly,
     AcceptsBelowItsPromise, SingleBallot, RecoveryIgnoresAcceptedValues, JoinsBallotBelowItsPromise,
     IgnoresPossibleFastCommit, FastPathWithDifferingVotes, TieBrokenByArrival, ExecutesInCommitOrder,
     RespondsBeforeExecution, AcceptsWithoutPromising, PromiseNotRecorded, RefusalNotDurable, PreAcceptVoteNotDurable,

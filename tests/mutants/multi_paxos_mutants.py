@@ -1111,10 +1111,10 @@ class JoinsRoundInFlight(ReadIndex):
     __slots__ = ()
 
     def serve(self, paxos: MultiPaxos, ctx: Context, command: Command) -> None:
-        if self.unconfirmed:
-            self.unconfirmed.append((self.unconfirmed[-1][0], command))
-        else:
+        if not self.unconfirmed:
             super().serve(paxos, ctx, command)
+        elif all(read != command for _, read in self.unconfirmed):  # duplicates would make the state space infinite
+            self.unconfirmed.append((self.unconfirmed[-1][0], command))
 
 
 @with_part(Mutant, killed_by=READ_BATCHES, settings={"reads": "quorum", "batch_size": 4})
@@ -1131,9 +1131,9 @@ class JoinsQueryInFlight(QuorumReads):
             super().on_read(paxos, ctx, command)
 
 
-UNSCORED = (JoinsRoundInFlight, JoinsQueryInFlight)
+UNSCORED = ()
 MUTANTS = (
-    ReadsLocallyWithoutLeader,
+    ReadsLocallyWithoutLeader, JoinsRoundInFlight, JoinsQueryInFlight,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
     ShiftsValuesIntoGaps, SkipsPhase1, ServesDuringRecovery, CountsOldVotes, CountsOldPromises, ReusesBallots,
     BallotOmitsReplicaId, ForgetsPromises, ForgetsAcceptances, AcceptsBelowItsPromise, PromiseOmitsUnchosenValues,

@@ -1191,18 +1191,15 @@ class JoinsRoundInFlight(Reads):
     __slots__ = ()
 
     def serve(self, raft: Raft, ctx: Context, command: Command) -> None:
-        if self.unconfirmed:
-            self.unconfirmed.append((self.unconfirmed[-1][0], command))
-        else:
+        if not self.unconfirmed:
             super().serve(raft, ctx, command)
+        elif all(read != command for _, read in self.unconfirmed):  # duplicates would make the state space infinite
+            self.unconfirmed.append((self.unconfirmed[-1][0], command))
 
 
-UNSCORED = (
-    CountsItsWholeLog,
-    JoinsRoundInFlight,
-)
+UNSCORED = (CountsItsWholeLog,)
 MUTANTS: tuple[type[Mutant], ...] = (
-    ReadsUncommittedLocally,
+    ReadsUncommittedLocally, JoinsRoundInFlight,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
     VotedForNotDurable, TermNotDurable, RequestsVotesBeforeFsync, VotesBeforeFsync, CountsOldVotes,
     CountsOldAcknowledgements, AdvancesMatchIndexOnRejection, AcceptsStaleAppendEntries, CountsOlderTerms,
