@@ -52,7 +52,7 @@ def test_an_etcd_follower_responds_after_its_fsync_in_progress(after_sync, expec
     run = loaded(
         "raft-etcd", [f"slow-fsync:p1@0,factor=1,delay={FSYNC_MS} ms"], geography=geography(ZONES, (1,)),
         workload=Workload(clients=1, think_ms=200), profile=Profile("test", "test"), jitter=NO_JITTER, duration_s=3.0,
-        options={"forward_after_sync": after_sync}, route="nearest",
+        options={"forward_after_sync": after_sync, "sync_in_loop": False}, route="nearest",
     )  # fmt: skip
     run.run()
     assert np.median(run.operations.column("answered_ns") - run.operations.column("due_ns")) == expected_ms * MS

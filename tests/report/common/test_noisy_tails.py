@@ -42,8 +42,8 @@ def test_a_tail_is_marked_if_its_ends_differ_by_over_a_quarter(usual, worst, sha
     assert tail_mark([usual] * 59 + [worst], share) == mark
 
 
-def test_medians_and_maxima_have_no_mark():
-    assert [tail_mark([1, 10, 100, 1000], share) for share in (0.5, 0.9, 1)] == ["", "~", ""]
+def test_only_a_maximum_has_no_mark():
+    assert [tail_mark([1, 10, 100, 1000], share) for share in (0.5, 0.9, 1)] == ["~", "~", ""]
 
 
 def test_without_samples_the_seeds_decide():
