@@ -41,6 +41,7 @@ def _folder_with_the_examples(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_searches_find_only_the_missing_election_restriction():
     for command in commands(page("exploring")):
         if "found.json" in command:
@@ -52,6 +53,7 @@ def test_the_searches_find_only_the_missing_election_restriction():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("command", commands(page("soak")), ids=" ".join)
 def test_the_soaks_pass(command):
     assert invoke(*command, "--runs", 1, "--jobs", 1).exit_code == 0
@@ -69,6 +71,7 @@ def test_the_python_of_the_soak_guide_runs(capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_example_host_passes():
     compare, soak = commands(section("hosts", "Writing a host"))
     assert invoke(*compare, *ONE_LIGHT_RUN).exit_code == 0
@@ -76,6 +79,7 @@ def test_the_example_host_passes():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_faults_take_effect():
     scripted, _ = commands(page("faults"))
     assert invoke(*scripted, *ONE_LIGHT_RUN, "--protocols", "raft", "--duration", 16).exit_code == 0

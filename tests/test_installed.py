@@ -78,6 +78,7 @@ def _clone_without_links(target: Path) -> None:
 
 @pytest.mark.parametrize("install", [_wheel, _clone_without_links])
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_user_package_named_protocols_does_not_interfere(install: Callable[[Path], None], tmp_path: Path) -> None:
     installed, own = tmp_path / "installed", tmp_path / "own"
     (own / "protocols").mkdir(parents=True)

@@ -43,6 +43,7 @@ def test_the_page_matches_the_csv_file(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_load_reverses_the_verdict_at_one_conflict_rate(tmp_path):
     """These points are off the map's grid, and have other seeds."""
     points = [{"rate": 15, "duration": 41}, {"rate": 600, "duration": 2.5}]

@@ -54,6 +54,7 @@ def test_a_comparison_and_its_latencies(both, change):
     assert_alike(*map(site_means, results))
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("change", slow_except(CHANGES, "leader"))
 def test_a_failover_run(both, change):
     results = both(consensus_bench.failover, change, ZONES | QUICK | {"client_timeout": 1000})
@@ -67,6 +68,7 @@ def test_a_study(both, change):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("change", ["sites", "client_sites"])
 @pytest.mark.parametrize("chance", [{"leader": "none"}, {"faults": ["slow-link:follower@0,delay=20ms"]}], ids=str)
 def test_chance_has_the_same_outcomes(both, change, chance):

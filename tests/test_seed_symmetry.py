@@ -79,6 +79,7 @@ def by_hand(result, share, selection="measured"):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("case", CASES)
 def test_the_scores_of_a_comparison(run, case):
     whole, *singles = (each.scores for each in run("compare", case))
@@ -132,6 +133,7 @@ def test_the_plain_columns_count_each_operation_once(run):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_limit_judges_the_printed_mean_of_each_site(run, tmp_path):
     _, *singles = run("compare", "drawn target")
     worst_ms = np.mean([sites_of(each.run)["mean_ms"] for each in singles], axis=0).max()
@@ -153,6 +155,7 @@ def test_the_causes_add_up_to_the_printed_latency(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_folder_that_pooled_its_seeds_is_corrected_and_no_regression(run, tmp_path):
     whole, *singles = run("compare", "drawn target")
     former = shutil.copytree(whole.folder, tmp_path / "former")
@@ -165,6 +168,7 @@ def test_a_folder_that_pooled_its_seeds_is_corrected_and_no_regression(run, tmp_
     assert changes.ok and changes.scores.empty
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("case", slow_except(["drawn target", "elected leader", "shares and reads"], "drawn target"))
 def test_a_study(run, case, tmp_path):
     whole, *singles = run("compare", case)
@@ -175,6 +179,7 @@ def test_a_study(run, case, tmp_path):
     assert scores["mean_ms"].item() == pytest.approx(overall(whole.run)["mean_ms"].item())
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("case", slow_except(TRIALS, "follower crash"))
 def test_a_failover_run_and_its_latencies(run, case):
     results = run("failover", case)

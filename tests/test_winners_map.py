@@ -52,6 +52,7 @@ def test_every_cell_is_measured_at_sites_that_keep_its_distance():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_page_matches_the_csv_file_and_each_coloured_cell_passed_its_trials(tmp_path):
     winners.render_page(folder := shutil.copytree(winners.FOLDER, tmp_path / "winners"))
     assert (folder / "winners.md").read_bytes() == (winners.FOLDER / "winners.md").read_bytes()
@@ -62,6 +63,7 @@ def test_the_page_matches_the_csv_file_and_each_coloured_cell_passed_its_trials(
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_committed_values_are_reproduced():
     found = winner_runs.measure_trial(Cell("continents", 3000, 2), BASE)
     committed = winners.read().merge(found[[*Cell._fields, "trial"]].drop_duplicates())

@@ -9,6 +9,7 @@ from consensus_bench import ConfigError
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_diff_separates_changes_from_regressions(tmp_path):
     small = {"protocols": ["raft"], "runs": 1, "clients": 1, "duration": 2, "no_sweeps": True, "jobs": 1}
     small["sites"] = "Virginia,Oregon,Dublin"
@@ -63,6 +64,7 @@ def test_liveness_refuses_bad_settings(settings):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_live_run_returns_its_tables_and_limits(tmp_path):
     sites = ["Virginia", "Ohio", "Montreal"]
     result = consensus_bench.run_live(protocols=["raft"], sites=sites, duration=2, limits={"p50_ms": 1}, out=tmp_path)

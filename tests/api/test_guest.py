@@ -13,6 +13,7 @@ SMALL = {"protocols": "raft", "sites": "Virginia,Ohio,Oregon", "clients": 1, "ru
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_columns_of_scores_do_not_depend_on_the_number_of_operations():
     def scores(count):
         run = consensus_bench.load(REFERENCE)

@@ -125,6 +125,7 @@ def test_each_declared_metric_is_a_column_of_its_table(kind, finished):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("kind", "declared"),
     [

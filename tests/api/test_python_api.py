@@ -41,6 +41,7 @@ def run_example(name):
     return test.globs.get("result")
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("name", "table", "column"),
     [
@@ -74,6 +75,7 @@ def test_soak_example():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_plot_example_and_its_files():
     plot = consensus_bench.plot(run_example("plot"), "conflict", label={"epaxos": "Ours"}, width=5, out="figures")
     assert plot.figure().get_figwidth() == 5 and "Ours" in plot._repr_html_()

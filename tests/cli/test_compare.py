@@ -374,6 +374,7 @@ def test_only_a_terminal_shows_a_progress_bar(
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_an_interrupted_command_keeps_finished_runs(tmp_path: Path) -> None:
     """Ctrl-C goes to the whole process group, as on a terminal, while two workers are running."""
     out = tmp_path / "run"

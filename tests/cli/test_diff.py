@@ -131,6 +131,7 @@ def study(folder: Path, rows: dict[str, Any]) -> str:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_noise_in_many_metrics_is_not_a_regression(tmp_path: Path) -> None:
     """Without a correction for multiple comparisons, one in twenty would be significant."""
     points = [(clients, seed) for clients in range(400) for seed in range(1, 6)]
@@ -200,6 +201,7 @@ def elections(folder: Path, times: Any) -> Path:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_tail_of_elections_is_compared(tmp_path: Path) -> None:
     times, others = np.random.default_rng(1).uniform(150, 300, (2, 2000))
     before = elections(tmp_path / "before", times)
@@ -220,6 +222,7 @@ DECLARED: Final = {
 }
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     "table", [pytest.param(name, marks=() if name == "throughput" else pytest.mark.slow) for name in DECLARED]
 )
@@ -245,6 +248,7 @@ def test_every_declared_metric_of_a_study_of_elections_can_regress(tmp_path: Pat
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> None:
     """The methods simulate the same operations. Weighting the sites doubles the median."""
     settings: dict[str, Any] = {"sites": ["Virginia", "Dublin", "Tokyo"], "protocols": ["raft"], "runs": 1, "jobs": 1}
@@ -265,6 +269,7 @@ def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_downtime_and_batched_throughput_depend_on_the_method(tmp_path: Path) -> None:
     reference = REFERENCE / "reference"
     shutil.copytree(reference, tmp_path / "old", ignore=shutil.ignore_patterns("figures", "report.*", "*.parquet"))
@@ -328,6 +333,7 @@ def test_invalid_limits_are_rejected(line: str, message: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(("factor", "variants"), [(0.93, [""]), (0.89, ["", "_batched", "_configured", "_best"])])
 def test_an_estimate_with_batches_has_more_noise(tmp_path: Path, factor: float, variants: list[str]) -> None:
     reference = REFERENCE / "reference"

@@ -31,6 +31,7 @@ def invoke(*args: str) -> tuple[int, str]:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_report_can_be_regenerated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     status, output = invoke("failover", *QUICK, "--out", str(tmp_path / "run"))
@@ -70,6 +71,7 @@ ALL_FLAGS = ("--protocols", "mine=raft,epaxos", "--at", "4", "--restart-after", 
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_site_crash_stops_all_its_replicas(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     where = ("--sites", "Virginia:2,eu-west-1:2,us-west-2", "--leader", "Oregon", "--fault", "crash-site:Ashburn")
@@ -87,6 +89,7 @@ def test_a_site_crash_stops_all_its_replicas(tmp_path: Path, monkeypatch: pytest
 
 @pytest.mark.usefixtures("no_report")
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_manifest_command_and_the_saved_file_repeat_the_run(tmp_path: Path) -> None:
     """Both include every flag that is specific to failover. ``failover`` and ``run`` both read the file."""
     assert invoke("failover", *QUICK, *ALL_FLAGS, "--out", str(tmp_path / "run"))[0] == 0
@@ -156,6 +159,7 @@ def test_the_help_shows_failover_defaults_and_no_sweeps(capsys: pytest.CaptureFi
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_next_command_changes_only_the_faults(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     output = invoke("failover", *QUICK, "--election-timeout", "500,900", "--out", str(tmp_path / "a"))[1]

@@ -61,6 +61,7 @@ def _readers_folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_tutorial():
     first, regions, load_of_mine, repeated, own_table = commands("tutorial")
     for name, command in {"first": first, "regions": regions, "own": own_table}.items():
@@ -72,6 +73,7 @@ def test_the_tutorial():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_limits_pass_with_enough_writes():
     assert status(*commands("ci")[0], "--out", "run") == 0
     sites = pd.read_csv("run/summary.csv").query("site != 'ALL' and metric == 'execute'")
@@ -85,6 +87,7 @@ def test_the_limits_do_not_pass_with_a_slow_disk_or_too_few_samples(change, expe
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_diff_finds_the_slower_disk():
     assert [status(*command) for command in commands("ci")[1:]] == [0, 0, 1]
 
@@ -134,6 +137,7 @@ def test_the_process_crashes_a_leader():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_pages_and_the_figure_are_written():
     shutil.copytree(ROOT / "results/break-even", "results/break-even")
     assert status("compare", *SHORT, "--clients", "1", "--out", "results/reference") == 0

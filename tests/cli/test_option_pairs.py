@@ -205,6 +205,7 @@ def test_the_reported_rows_cover_every_pair_that_affects_a_report() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("name", MODES)
 @pytest.mark.usefixtures("cheap_runs")
 def test_no_pair_of_options_ends_in_an_internal_error(

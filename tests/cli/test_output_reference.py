@@ -114,6 +114,7 @@ def test_documented_columns_equal_the_schema(command, file):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("command", RUNS)
 def test_written_files_and_columns_are_documented(command, tmp_path, monkeypatch):
     skip_panels(monkeypatch)

@@ -54,6 +54,7 @@ def _example_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
 
 
+@pytest.mark.xslow
 @pytest.mark.usefixtures("_example_files")
 @pytest.mark.parametrize("line", [*map(in_its_tier, dict.fromkeys(COMMANDS))])
 def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -74,6 +75,7 @@ def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatc
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_python_example_runs_on_a_small_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     monkeypatch.chdir(tmp_path)

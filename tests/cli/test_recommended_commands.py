@@ -67,6 +67,7 @@ def suggested(output):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
 def test_the_next_command_is_accepted(command):
     for line in suggested(invoke(f"{command} --out run")):
@@ -74,6 +75,7 @@ def test_the_next_command_is_accepted(command):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_comparison_with_the_fastest_reads_finishes_with_its_sweeps_and_report():
     short = "--clients 1 --conflict-levels 50 --conflict-duration 2 --set batch_size=2"
     output = invoke(f"compare {PROBES} {short} --read-percent 50 --read-by best --out run")

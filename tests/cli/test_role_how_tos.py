@@ -38,6 +38,7 @@ def summary(folder):
     return rows[(rows["seed"] == "ALL") & (rows["metric"] == "execute")].set_index(["site", "protocol"])
 
 
+@pytest.mark.xslow
 def test_either_data_centre_may_be_lost(run, tmp_path):
     status = run("Witnesses")
     trials = pd.read_csv(tmp_path / "failover.csv").merge(pd.read_csv(tmp_path / "outages.csv"))
@@ -50,6 +51,7 @@ def test_either_data_centre_may_be_lost(run, tmp_path):
         assert [rows["before_ms"].mean(), rows["after_ms"].mean()] == pytest.approx([before_ms, after_ms], abs=1)
 
 
+@pytest.mark.xslow
 def test_a_distant_read_replica(run, tmp_path):
     status = run("Learners")
     found = summary(tmp_path)

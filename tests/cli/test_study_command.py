@@ -31,6 +31,7 @@ def study(*args: str) -> Result:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_saved_study_file_can_be_extended(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_rendering(monkeypatch)
     out = str(tmp_path / "study")
@@ -75,6 +76,7 @@ def test_a_violation_prints_a_replay_command(tmp_path: Path, monkeypatch: pytest
 
 @pytest.mark.skipif(not hasattr(signal, "SIGKILL"), reason="Windows")
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_killed_study_leaves_no_workers_and_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_reports(monkeypatch)
     args = [*QUICK, "--runs", "10", "--jobs", "2", "--vary", "clients=1,2", "--out", str(tmp_path), "--quiet"]

@@ -59,6 +59,7 @@ def disks(incarnation: Incarnation) -> Iterator[dict[Hashable, Any]]:
             yield dict(disk)
 
 
+@pytest.mark.xslow
 @subjects_fast_for(EXAMPLE)
 def test_steps_are_deterministic_on_clones(spec: str, settings: dict[str, Any]) -> None:
     run, recording = record(spec, settings, seed=SEEDS[0], load=SHORT)
@@ -183,6 +184,7 @@ def test_every_durable_prefix_can_be_recovered_from(spec: str, settings: dict[st
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @subjects_fast_for(EXAMPLE)
 def test_cluster_survives_a_crash_at_any_write(spec: str, settings: dict[str, Any]) -> None:
     """Crash each replica at many steps, keeping each prefix of its pending writes, then finish and check the run."""
@@ -275,6 +277,7 @@ for spec, settings in SUBJECTS:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_runs_do_not_depend_on_the_hash_seed() -> None:
     def digests(hash_seed: str) -> list[str]:
         command = [sys.executable, "-c", DIGEST, str(Path(__file__).parent)]

@@ -46,6 +46,7 @@ def test_local_reads_alone_wait_for_no_group():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_only_the_affected_groups_share_of_operations_is_delayed():
     rows = rows_of(groups=10, workload={"rate": 1000}, duration=5.5)
     assert sum(rows[site]["delayed_share"] for site in OTHER_SITES) / 4 == pytest.approx(0.2, abs=0.08)

@@ -63,6 +63,7 @@ def test_constant_fsyncs_do_not_lock_into_a_slower_phase(library):
     assert model["write"] == pytest.approx(expected["write"], rel=0.1)
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("fault", ["crash-leader", "pause-leader", "partition:leader|replicas", "deaf-leader"])
 def test_downtime_under_a_leader_fault(library, tmp_path, fault):
     """With 30 trials, the difference between two medians has a standard error of about 5 %."""

@@ -161,6 +161,7 @@ def test_garbage_during_a_run_ends_the_command(edited, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("jobs", "number", "status"), [(1, signal.SIGINT, 130), (1, signal.SIGKILL, -9), (2, signal.SIGKILL, 2)]
 )

@@ -92,6 +92,7 @@ def test_a_failure_that_repeats_is_reproducible(edited, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_failure_that_does_not_repeat_is_not_called_reproducible(edited, tmp_path):
     os = "__import__('os')"
     marker = repr(str(tmp_path / "failed"))

@@ -166,6 +166,7 @@ def test_a_subclass_of_a_host_is_identified_by_its_own_code_too(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_results_name_the_library_and_are_reused_only_for_the_same_host(edited, tmp_path):
     def compare(spec):
         return consensus_bench.compare(protocols=[f"my={spec}"], no_sweeps=True, out=tmp_path / "out", **SMALL)
@@ -181,6 +182,7 @@ def test_results_name_the_library_and_are_reused_only_for_the_same_host(edited, 
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_every_benchmark_runs_a_host(tmp_path):
     small = SMALL | {"protocols": [EXAMPLE]}
     slow_cpu = {"profile": {"receive_us": 5000}, "no_sweeps": True, "jobs": 1}
@@ -196,11 +198,13 @@ def test_every_benchmark_runs_a_host(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_guides_host_passes_a_soak(tmp_path):
     assert consensus_bench.soak(EXAMPLE, runs=1, replicas=3, jobs=1, out=tmp_path).ok
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_hosts_name_stays_text_in_a_soaks_summary(edited, tmp_path):
     spec = edited('"example-raft"', '"a`<b>\\n# c"')
     consensus_bench.soak(spec, runs=1, replicas=3, jobs=1, out=tmp_path / "out")
@@ -208,6 +212,7 @@ def test_a_hosts_name_stays_text_in_a_soaks_summary(edited, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_soak_finds_an_acknowledgement_before_the_fsync_and_its_trace_replays(edited, tmp_path):
     spec = edited("synced=True", "synced=False")
     result = consensus_bench.soak(spec, runs=2, replicas=3, shrink=1, jobs=1, out=tmp_path / "out")

@@ -43,6 +43,7 @@ def test_a_delayed_retry_and_acknowledgement_cause_a_stale_read(library, spec, s
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_default_schedules_find_the_stale_read_and_minimize_it(library):
     spec = library("lib-etcd-raft@3.6.0")
 
@@ -57,6 +58,7 @@ def test_default_schedules_find_the_stale_read_and_minimize_it(library):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("spec", ["lib-raft-rs", "lib-omnipaxos"])
 @pytest.mark.parametrize("missed", [1, 7], ids=["entries", "snapshot"])
 def test_a_follower_catches_up_and_restarts_with_all_writes(library, spec, missed):

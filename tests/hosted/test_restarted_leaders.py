@@ -53,6 +53,7 @@ def test_the_exemption_from_elections_includes_it(host):
     assert run_seeds(spec, range(1), style=Episodes).recoveries > 0
 
 
+@pytest.mark.xslow
 def test_an_exempt_leader_may_reuse_the_positions_of_entries_that_it_never_sent(host):
     summary = run_seeds(host(RESUMES.format(exempt_from=EXEMPT, waits_for_disk=True)), SEEDS, style=Episodes)
     assert summary.records_lost > 0

@@ -109,6 +109,7 @@ def test_the_cause_of_etcds_exit_is_found_above_its_stack_trace(log, cause, tmp_
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_etcd
 def test_a_full_storage_quota_stops_the_run(tmp_path):
     (etcd := tmp_path / "etcd").write_text('#!/bin/sh\nexec etcd "$@" --quota-backend-bytes=100000\n')
@@ -118,6 +119,7 @@ def test_a_full_storage_quota_stops_the_run(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_etcd
 def test_the_folder_records_etcds_errors_and_its_binary(tmp_path, monkeypatch):
     execute, failures = Gateway.execute, [RequestFailed("<b>leader changed", 14) for _ in range(3)]
@@ -178,6 +180,7 @@ def test_the_simulation_takes_the_route_of_the_live_replicas(given, protocols, r
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_output_compares_simulated_with_measured_and_warns_of_a_busy_host(tmp_path, monkeypatch):
     monkeypatch.setattr(run_module, "MAX_TIMER_LAG_MS", -1)
     scenario = {"protocols": ["raft"], "duration": 1, "warmup": 0.1, "profile": "zero", "workload": {"rate": 60}}
@@ -194,6 +197,7 @@ def test_output_compares_simulated_with_measured_and_warns_of_a_busy_host(tmp_pa
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("flags", "table"),
     [
@@ -241,6 +245,7 @@ def test_fit_ignores_rare_fsync_stalls():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_calibration_writes_a_profile_and_keeps_an_edited_one(tmp_path):
     path = tmp_path / "host.toml"
     assert invoke("live", *SMALL, "--duration", "1.5", "--calibrate", path).exit_code == 0
@@ -252,6 +257,7 @@ def test_calibration_writes_a_profile_and_keeps_an_edited_one(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("protocol", "number", "status"),
     [

@@ -51,6 +51,7 @@ def completed_writes(table):
     return table[(column(table, "answered_ns") != NEVER) & (column(table, "kind") != KIND_CODES["get"])]
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     "protocol",
     ["raft", slow("multi-paxos"), slow("epaxos"), pytest.param("etcd", marks=[needs_etcd, pytest.mark.slow])],
@@ -66,6 +67,7 @@ def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_local_reads_are_checked_and_have_a_staleness():
     result, table = live_run("raft", options={"raft": {"reads": "local"}}, workload={"reads": 0.7}).measure()
     assert set(verdicts(result).values()) == {"holds"} and CONSISTENT_PREFIX in verdicts(result)
@@ -75,6 +77,7 @@ def test_local_reads_are_checked_and_have_a_staleness():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_etcd
 def test_reads_of_preloaded_records_find_them_in_etcd(monkeypatch):
     found, call = [], Gateway.call
@@ -92,6 +95,7 @@ def test_reads_of_preloaded_records_find_them_in_etcd(monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_cluster_recovers_from_its_logs(protocol):
     options = SHORT_TIMEOUTS | ({} if protocol == "etcd" else {"snapshot_every": 10})
@@ -103,6 +107,7 @@ def test_cluster_recovers_from_its_logs(protocol):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("protocol", ["raft", pytest.param("etcd", marks=needs_etcd)])
 @pytest.mark.parametrize("fault", ["pause-leader", "deaf-leader"])
 def test_another_leader_takes_over(protocol, fault):
@@ -147,6 +152,7 @@ def test_an_error_of_etcd_is_handled_by_its_cause(kind, code, message, outcome, 
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_user_protocol_survives_a_crash_of_its_only_copy():
     run = live_run(user_protocol("SingleCopy"), faults=["crash:leader@0.2+0.05"], client_sites=["us-east-1a"])
     result, table = run.measure()
@@ -156,6 +162,7 @@ def test_user_protocol_survives_a_crash_of_its_only_copy():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_one_way_cut_and_site_crash_affect_only_their_sites():
     faults = ["partition:us-east-1b>us-east-1a@0", "crash-site:us-east-1c@0.5"]
     run = live_run(
@@ -167,6 +174,7 @@ def test_one_way_cut_and_site_crash_affect_only_their_sites():
     assert column(table, "due_ns")[column(table, "site") == 2].max() < run.fault_log[1].start_ns
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("name", "faults", "violated"),
     [
@@ -183,6 +191,7 @@ def test_broken_protocol_is_caught(name, faults, violated):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_value_that_cannot_be_encoded_is_named():
     with pytest.raises(ConfigError, match="list"):
         live_run(user_protocol("PersistsList")).measure()
@@ -270,6 +279,7 @@ def test_delay_line_is_bounded_and_keeps_order_when_the_delay_falls():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("cut", ["us-east-1a>us-east-1b", "us-east-1b>us-east-1a"])
 def test_a_short_partition_needs_no_retry(cut):
     faults = [f"partition:{cut}@0.5+0.3"]

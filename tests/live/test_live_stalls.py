@@ -24,6 +24,7 @@ def can_stall():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_etcd
 @pytest.mark.usefixtures("can_stall")
 def test_a_leader_whose_disk_never_recovers_is_replaced():
@@ -35,6 +36,7 @@ def test_a_leader_whose_disk_never_recovers_is_replaced():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_etcd
 @pytest.mark.usefixtures("can_stall")
 def test_no_write_completes_while_all_disks_stall_even_across_a_restart():

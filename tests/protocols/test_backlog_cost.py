@@ -64,6 +64,7 @@ def growing_functions(protocol, options, fault):
     return grown(small, large)
 
 
+@pytest.mark.xslow
 def test_mencius_does_not_scan_the_skips_of_a_long_outage():
     """Its stretches of skips grow with the outage more than with the rate."""
     short = lines_per_message("mencius", {}, "crash:p0,p1,p2,p3", rate=50.0, outage_s=2.0)
@@ -71,6 +72,7 @@ def test_mencius_does_not_scan_the_skips_of_a_long_outage():
     assert grown(short, long) == {}
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("fault", FAULTS)
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos", "mencius", "atlas"])
 def test_no_function_scans_the_backlog(protocol, fault):

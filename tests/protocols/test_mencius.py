@@ -123,6 +123,7 @@ def test_a_negative_limit_is_refused(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("commands", "timer", "lost", "states", "mutant"),
     [

@@ -44,6 +44,7 @@ def test_five_soak_seeds_expose_the_lack_of_recovery(first: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(("name", "is_violated"), [("SwiftRaft", False), ("NoRecovery", True)])
 def test_two_writes_and_a_leader_change_in_every_order(name: str, is_violated: bool) -> None:
     """Replica 2 has given up on the leader. The mutant shows that the search is deep enough for a recovery."""

@@ -60,6 +60,7 @@ def test_diff_shows_the_digits_of_a_local_read(tmp_path):
     assert 0 < float(next(line for line in lines if "read_mean_ms (unweighted)" in line).split()[3]) < 0.05
 
 
+@pytest.mark.xslow
 def test_a_study_prints_its_roles_and_each_kind(tmp_path):
     cluster = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "clients": 1, "duration": 3}
     consensus_bench.study({"reads": ["log", "local"]}, **SMALL, **cluster, out=tmp_path)

@@ -63,6 +63,7 @@ def test_each_trial_has_the_phases_behind_its_downtime(run):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_failover_and_its_study_have_the_columns_of_a_comparison(run, tmp_path):
     settings = {**SMALL, "runs": 2, "at": 2, "duration": 9}
     result = consensus_bench.failover(**settings, clients=1, out=tmp_path / "failover")

@@ -282,6 +282,7 @@ def test_shipped_experiments_match_the_committed_run_and_explain_their_misses(na
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_worker_processes_reproduce_the_committed_values() -> None:
     """The cases with three sites are the cheapest, and have a protocol with a leader and one without."""
     data = tomllib.loads(shipped()["epaxos-latency"].read_text(encoding="utf-8"))

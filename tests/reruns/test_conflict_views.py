@@ -89,6 +89,7 @@ def with_hot_key(calm, folder, means_ms):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_tail_of_the_hot_key_replaces_the_ordinary_one_if_it_reverses_the_verdict(calm, tmp_path, monkeypatch):
     folder = with_hot_key(calm, tmp_path / "run", (170.0, 250.0))
     conflicts = []

@@ -296,6 +296,7 @@ def test_random_faults(seed):
     assert (outcome.problems, unsettled(outcome.world)) == ([], "")
 
 
+@pytest.mark.xslow
 @slow
 @pytest.mark.parametrize("broken", ["UnsafeAnyLog", "UnsafeRetriesExecuted"])
 def test_a_broken_member_is_caught_and_its_group_named(broken):

@@ -119,6 +119,7 @@ def test_verdict_matches_brute_force_with_cas(operations: list[Operation]) -> No
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @settings(max_examples=150, deadline=None)
 @given(histories(("get", "append", "append"), unique=False))
 def test_search_matches_brute_force_on_appends(operations: list[Operation]) -> None:
@@ -140,6 +141,7 @@ def string_histories(draw: st.DrawFn) -> list[Operation]:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @settings(max_examples=200, deadline=None)
 @given(string_histories(), st.sampled_from(("", "a")))
 def test_verdict_matches_brute_force_on_strings(operations: list[Operation], initial: str) -> None:

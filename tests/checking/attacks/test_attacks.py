@@ -135,11 +135,13 @@ def deepest_controls() -> list[str]:
     return list({(runner.safe, runner.bounds, str(runner.settings)): name for name, runner in by_depth}.values())
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("name", tiers(EXPLORED, "one-vote", "retry-executed-twice-multi-paxos"))
 def test_a_model_checked_attack_has_its_verdict(name: str) -> None:
     assert_expected(name, EXPLORED[name].attack())
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("name", tiers(deepest_controls(), "retry-executed-twice-multi-paxos"))
 def test_the_correct_protocol_passes_the_same_search(name: str) -> None:
     attacked = Finding(verdict=ATTACKS[name].expected, steps=STEPS.get(name))
@@ -160,6 +162,7 @@ def test_a_scripted_attack_has_its_verdict_and_a_passing_control(name: str) -> N
     assert outcome_of(name).control.verdict == HOLDS
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("name", tiers(SIMULATED, "lying-fsync-raft"))
 def test_a_simulated_attack_has_its_verdict_and_a_passing_control(name: str) -> None:
     runner = SIMULATED[name]

@@ -59,6 +59,7 @@ def untagged(value: Any) -> Any:
     ],
 )
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_walk_ends_in_the_same_state_in_all_three_drivers(
     protocol: str, bounds: dict[str, Any], settings: dict[str, Any]
 ) -> None:

@@ -104,6 +104,7 @@ def test_the_vectorized_search_matches_a_naive_search(protocol: str, bounds: dic
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_results_do_not_depend_on_the_hash_seed() -> None:
     code = (
         "from consensus_bench.checking.explorer.campaign import explore, Bounds\n"
@@ -207,6 +208,7 @@ def test_some_mutants_need_more_than_two_ballots(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_counterexample_of_a_lost_promise(golden: Any) -> None:
     report = cached_explore(mutant("ForgetsPromises"), Bounds(crashes=1))
     assert report.trace is not None

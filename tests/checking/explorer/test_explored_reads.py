@@ -48,6 +48,7 @@ def test_local_reads_hold_exhaustively_at_two_replicas(protocol: str, bounds: di
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 @pytest.mark.parametrize("settings", [LOCAL, *FOLLOWER_READS], ids=lambda settings: settings["reads"])
 def test_reads_with_snapshots_membership_changes_and_disk_loss(protocol: str, settings: dict[str, Any]) -> None:

@@ -250,6 +250,7 @@ def test_the_pairwise_order_executes_the_chain_under_load() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_chain_is_written_as_a_trace_and_a_diagram(tmp_path: Path) -> None:
     result = CliRunner().invoke(command, ["epaxos", "--out", str(tmp_path)])
     assert result.exit_code == 0, result.output

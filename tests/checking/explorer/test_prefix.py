@@ -27,6 +27,7 @@ def counterexample() -> Trace:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_search_completes_a_truncated_counterexample(counterexample: Trace) -> None:
     after = counterexample.length - 5
     bounds = Bounds(proposers=3, requests="anywhere", ballots=1, timeouts=1, timers=("election",), states=25_000)

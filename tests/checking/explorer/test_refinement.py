@@ -134,6 +134,7 @@ def test_the_specification_has_the_published_states(specification: list[set[lamp
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_class_reaches_exactly_the_states_of_the_specification(
     specification: list[set[lamport_paxos.State]],
 ) -> None:
@@ -145,6 +146,7 @@ def test_the_class_reaches_exactly_the_states_of_the_specification(
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_learner_messages_add_no_projected_state(specification: list[set[lamport_paxos.State]]) -> None:
     search = explored(own_messages="network", depth=12)
     projection = Projection(search)
@@ -230,6 +232,7 @@ def test_the_reduced_search_reaches_the_same_states(specification: list[set[lamp
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_three_ballots_reach_the_published_number_of_states() -> None:
     found = QuorumStepSearch(3).levels()
     assert sum(map(len, found)) == 185_369

@@ -25,6 +25,7 @@ def test_walks_find_and_shrink_a_violation() -> None:
 
 @pytest.mark.parametrize("spec", ["basic-paxos", mutant("DecidesOnOneVote")])
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_walks_do_not_depend_on_the_number_of_processes(spec: str) -> None:
     serial, parallel = (
         msgspec.structs.replace(explore(spec, Bounds(), walks=Plan(2 * BATCH + 1, 20, 1, jobs)), seconds=0.0)

@@ -169,6 +169,7 @@ def test_a_bad_line_is_named(tmp_path, text):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_users_variant_is_played_and_compared():
     game = Game(stage_of(f"{Path(__file__).parents[3]}/docs/examples/any_log.py:AnyLog"))
     won = Game(game.stage, find_hint(game, AMPLE).moves)

@@ -141,6 +141,7 @@ def follow_hints(tab):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 @pytest.mark.parametrize("width", [1280, 390])
 def test_clicking_wins_every_level(tab, page, width):
@@ -157,6 +158,7 @@ def test_clicking_wins_every_level(tab, page, width):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 def test_the_winning_move_keeps_its_reason(tab, page):
     tab.open(f"{page}#own-value", 1280)
@@ -166,6 +168,7 @@ def test_the_winning_move_keeps_its_reason(tab, page):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 def test_the_hint_button_leads_to_a_win(tab, page):
     tab.open(f"{page}#one-vote", 390)
@@ -175,6 +178,7 @@ def test_the_hint_button_leads_to_a_win(tab, page):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 def test_the_first_hint_is_the_idea_and_a_dead_end_hides_the_bounds(tab, page):
     shown = "document.querySelector('.news').innerText"
@@ -192,6 +196,7 @@ def test_the_first_hint_is_the_idea_and_a_dead_end_hides_the_bounds(tab, page):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 def test_hints_still_lead_to_the_win_when_later_searches_run_out_of_time(tab, page):
     tab.open(f"{page}#one-vote")
@@ -207,6 +212,7 @@ def test_hints_still_lead_to_the_win_when_later_searches_run_out_of_time(tab, pa
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 def test_messages_are_duplicated_and_dropped_by_clicking(tab, page):
     tab.open(f"{page}#basic-paxos/request+0+x=1", 390)
@@ -216,6 +222,7 @@ def test_messages_are_duplicated_and_dropped_by_clicking(tab, page):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 def test_the_keyboard_plays_undoes_and_redoes_and_the_address_keeps_the_position(tab, page):
     tab.open(f"{page}#one-vote")
@@ -247,6 +254,7 @@ def test_a_damaged_link_plays_up_to_its_bad_move_and_earlier_steps_can_be_seen(t
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @needs_browser
 @pytest.mark.skipif(shutil.which("npm") is None, reason="npm is not installed")
 def test_the_static_folder_plays_without_another_host(tab, tmp_path):

@@ -97,6 +97,7 @@ def test_published_traces_reproduce_their_violation(path: Path, capsys: pytest.C
 
 @pytest.mark.parametrize("name", VARIANTS)
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_random_executions_end_in_the_same_state(name: str) -> None:
     spec, settings = VARIANTS[name]
     crashes = lost = decided = 0

@@ -145,6 +145,7 @@ def test_the_model_checker_loses_replies(found):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_model_checker_computes_speculative_results():
     bounds = Bounds(first_leader=0, timeouts=0, depth=10)
     assert explore(spec("IgnoresUncommitted"), bounds).trace.violation is not None

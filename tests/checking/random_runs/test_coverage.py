@@ -27,6 +27,7 @@ def lines_of(run: Episodes) -> list[str]:
     return transcript.lines
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("name", ["multi-paxos", slow("epaxos")])
 def test_a_branch_shares_the_prefix_of_its_parent(name: str) -> None:
     run = run_factory(name)(Random(1))
@@ -38,6 +39,7 @@ def test_a_branch_shares_the_prefix_of_its_parent(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_guided_runs_are_deterministic_and_mostly_branches() -> None:
     def turns(seed: int) -> list[Any]:
         found = []

@@ -51,6 +51,7 @@ def campaign_id(campaign: tuple[str, dict[str, Any]]) -> str:
 @pytest.mark.parametrize("campaign", CAMPAIGNS, ids=campaign_id)
 @pytest.mark.parametrize(("size", "seeds"), [(3, range(20)), (5, range(100, 108))], ids=["3 replicas", "5 replicas"])
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_correct_protocols_pass(campaign: tuple[str, dict[str, Any]], size: int, seeds: range) -> None:
     name, settings = campaign
     summary = run_seeds(name, seeds, size=size, settings=settings, style=Episodes)
@@ -66,6 +67,7 @@ def test_every_protocol_passes_a_few_seeds(name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_stalled_disks_lose_unsynced_writes() -> None:
     summary = run_seeds("multi-paxos", range(100), style=Episodes)
     assert summary.runs == 100 and "100 runs" in str(summary)
@@ -112,6 +114,7 @@ def test_self_addressed_messages_are_delivered_first() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_losing_too_many_disks_does_not_violate_safety() -> None:
     faults = EpisodeFaults(damage=1.0, damaged_at_most=3, crash=0.5)
     for name in ("raft", "multi-paxos", "epaxos"):

@@ -101,6 +101,7 @@ def test_correct_protocols_pass(campaign: tuple[str, dict[str, Any]], size: int,
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("name", REPAIRING)
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_one_damaged_disk_at_a_time_is_tolerated(name: str, size: int) -> None:
     protocol = find_protocol(name)
     for seed in range(40):
@@ -127,6 +128,7 @@ def test_losing_too_many_disks_does_not_violate_safety(name: str, size: int, dam
 
 @pytest.mark.parametrize("name", [*PROTOCOLS, EXAMPLE], ids=lambda name: name.rpartition("/")[2])
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_every_message_type_is_delivered(name: str) -> None:
     missing = {kind.__name__ for kind in find_protocol(name).messages} - TESTED_ELSEWHERE.get(name, set())
     for first in range(0, 600, 25):

@@ -76,6 +76,7 @@ def test_the_position_that_the_violation_of_an_older_trace_names_is_disputed(det
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("protocol", ["raft", "epaxos"])
 def test_a_thousand_steps_stay_under_a_megabyte(protocol):
     commands, random = [swap(client) for client in range(150)], Random(1)

@@ -190,6 +190,7 @@ def test_one_way_cuts_leave_every_replica_a_majority(protocol: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_one_way_cuts_catch_a_replica_that_delegates_over_a_broken_link(monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = draw_liveness("epaxos", 32)
     assert run_scenario(scenario).property == ""
@@ -199,6 +200,7 @@ def test_one_way_cuts_catch_a_replica_that_delegates_over_a_broken_link(monkeypa
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_thrifty_replica_whose_reachable_peers_all_stand_aside_still_asks_them_first(monkeypatch) -> None:
     scenario = draw_liveness("epaxos", 1607)
     assert scenario.options["epaxos"]["thrifty"] and run_scenario(scenario).property == ""

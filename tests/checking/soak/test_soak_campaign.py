@@ -49,6 +49,7 @@ def seed_with_failing_schedule(name: str, expected: str, first: int = 1) -> int:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_failed_schedule_is_saved_as_a_minimal_trace(tmp_path: Path) -> None:
     seed = seed_with_failing_schedule(
         "KeepsConflicts", "agreement", first=31
@@ -83,6 +84,7 @@ def test_a_very_long_trace_is_not_drawn(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_stuck_schedule_is_saved_as_a_transcript(tmp_path: Path) -> None:
     seed = seed_with_failing_schedule("OmitsInitialNoop", "progress")
     result, output = soak_of("OmitsInitialNoop", tmp_path / "soak", seed)
@@ -96,6 +98,7 @@ def test_a_stuck_schedule_is_saved_as_a_transcript(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_failed_scenario_is_minimized_and_reproduces(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(soak_schedules, "SCHEDULES", 0)
     monkeypatch.setattr(soak_schedules, "_LATE_READS", 0)
@@ -119,6 +122,7 @@ def test_a_failed_scenario_is_minimized_and_reproduces(tmp_path: Path, monkeypat
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_an_interrupted_soak_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(soak_schedules, "SCHEDULES", 1)
     monkeypatch.setattr(soak_schedules, "_LATE_READS", 0)

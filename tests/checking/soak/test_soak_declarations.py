@@ -28,6 +28,7 @@ def dead(scenario: Scenario) -> int:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_f_takes_each_valid_value_and_limits_the_permanent_crashes() -> None:
     most: dict[tuple[int, int], int] = {}
     for seed in range(1, 101):
@@ -41,6 +42,7 @@ def test_f_takes_each_valid_value_and_limits_the_permanent_crashes() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_fixed_option_selects_the_sizes_that_accept_it() -> None:
     fixed = Fixed(None, {"f": "2"})
     drawn = [
@@ -84,6 +86,7 @@ def test_the_summary_lists_what_was_not_checked(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_summary_says_if_a_graph_shows_no_dependencies(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("consensus_bench.checking.harness.conflicts.proposal_of", lambda *_: (None, None))
     result = run_soak(Soak(protocol="atlas", seed=2, runs=1, replicas=3), tmp_path / "out", jobs=1)

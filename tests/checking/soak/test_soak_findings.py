@@ -234,6 +234,7 @@ def broken_protocol():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_workers_stop_at_the_first_violation(broken_protocol):
     seen = []
     result = consensus_bench.soak(broken_protocol, runs=500, jobs=2, shrink=0, fail_fast=True, on_violation=seen.append)
@@ -242,6 +243,7 @@ def test_workers_stop_at_the_first_violation(broken_protocol):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_diagram_is_named_and_the_view_command_runs_as_printed(broken_protocol, monkeypatch):
     monkeypatch.setattr("consensus_bench.checking.soak.failures.SHRINK_RUNS", 2)
     skip_rendering(monkeypatch)

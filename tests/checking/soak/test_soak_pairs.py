@@ -39,6 +39,7 @@ def test_a_seed_does_not_depend_on_the_seeds_drawn_before_it() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("protocol", ["raft", "epaxos"])
 def test_rare_pairs_are_preferred(protocol: str, monkeypatch: pytest.MonkeyPatch) -> None:
     def missed() -> int:
@@ -62,6 +63,7 @@ def test_a_fixed_option_has_one_setting() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_command_prints_the_pairs_never_reached(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(schedules, "SCHEDULES", 0)
     monkeypatch.setattr(schedules, "_LATE_READS", 0)

@@ -23,7 +23,7 @@ SEEDS = range(2001, 2040, EVERY)
 """These seeds lie beyond those of the published soak, and cover each kind of liveness scenario."""
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [SEEDS[0], *(pytest.param(seed, marks=pytest.mark.xslow) for seed in SEEDS[1:])])
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 @pytest.mark.slow
 def test_correct_protocols_pass(protocol: str, seed: int) -> None:
@@ -40,6 +40,7 @@ def test_correct_protocols_pass(protocol: str, seed: int) -> None:
     ],
 )
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_seeds_that_once_exposed_bugs_pass(protocol: str, seed: int, options: dict[str, Any]) -> None:
     assert run_seed(protocol, seed, Fixed(options=options)).property == ""
 

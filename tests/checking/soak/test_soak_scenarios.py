@@ -152,6 +152,7 @@ def test_drawn_options_are_compatible_with_fixed_ones(protocol: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_drawn_options_are_valid_with_any_one_of_them_fixed(protocol):
     found = find_protocol(protocol)
@@ -184,6 +185,7 @@ def test_fixed_options_may_be_text(protocol: str, text: dict[str, Any], value: d
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_learner_that_a_scenario_adds_gets_a_timeout_too():
     scenario = liveness_scenarios.draw_liveness("raft", 174)
     options = scenario.options["raft"]

@@ -95,6 +95,7 @@ SHORT = {"protocols": ["raft"], "seeds": 1, "jobs": 1, "duration": 1.5, "clients
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     "command",
     [

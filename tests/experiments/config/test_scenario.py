@@ -188,6 +188,7 @@ _values = st.recursive(
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @settings(deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
 @given(st.dictionaries(st.text(max_size=5), _values, max_size=4))
 def test_toml_round_trips(data: dict[str, Any]) -> None:

@@ -49,6 +49,7 @@ def test_a_run_is_a_function_of_its_seed() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_runs_are_the_same_in_several_processes() -> None:
     backoff = Backoff(delay_ns=EQUAL_NS, proposers=(0, 1, 2), backoff_ms=(0.0, 100.0))
     assert decide(backoff, range(60), jobs=2) == decide(backoff, range(60))
@@ -62,6 +63,7 @@ def test_a_decision_takes_at_least_one_and_a_half_phases() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_two_proposers_stay_within_the_ballot_bound() -> None:
     """No run preempts a ballot for which the bound on preemption is 0."""
     delay_ns = delays()

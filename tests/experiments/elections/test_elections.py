@@ -157,6 +157,7 @@ def test_election_times_match_the_raft_thesis(down: int, mean: float, p50: float
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_results_do_not_depend_on_processes(tmp_path: Path) -> None:
     run = partial(consensus_bench.elections, runs=120, one_way="constant:10")
     folders = [run(out=tmp_path / str(jobs), jobs=jobs).folder for jobs in (1, 2)]

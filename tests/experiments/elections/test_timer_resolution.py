@@ -56,6 +56,7 @@ def test_a_profile_keeps_its_resolution_in_files_and_flags():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_whole_milliseconds_give_logcabins_median():
     path = find_experiment("raft-elections-lan")
     experiment = read_experiment(path)

@@ -54,6 +54,7 @@ def trial_counts(folder: Path) -> dict[str, Any]:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_only_imprecise_medians_get_more_trials_also_after_an_interruption(tmp_path: Path) -> None:
     def interrupt(finished: int, _planned: int, _share: float) -> None:
         if finished == 23:

@@ -82,6 +82,7 @@ def test_the_crashes_of_a_comparison_outlast_split_votes_and_a_retry(election_s:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_cluster_with_long_election_timeouts_recovers_in_every_trial(tmp_path: Path) -> None:
     given = {"protocols": ["raft-hashicorp"], "sites": SITES, "clients": 1, "runs": 6, "jobs": 1}
     result = consensus_bench.failover(**given, **CONSUL, out=tmp_path)

@@ -166,6 +166,7 @@ def test_an_slo_needs_enough_samples_of_its_kind(slo: dict[str, float], is_met: 
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_search_runs_long_enough_for_a_rare_kind(tmp_path: Path) -> None:
     settings = {key: MIXED[key] for key in ("protocols", "sites", "jobs", "options")}
     result = consensus_bench.throughput(

@@ -68,6 +68,7 @@ def run(folder: Path, command: str, far_ms: int, *flags: str) -> tuple[Path, str
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("far_ms", PROTOCOLS)
 def test_compare_names_a_replica_that_falls_behind(tmp_path: Path, far_ms: int) -> None:
     out, terminal = run(tmp_path, "compare", far_ms, "--clients", "5", "--duration", "4")
@@ -78,6 +79,7 @@ def test_compare_names_a_replica_that_falls_behind(tmp_path: Path, far_ms: int) 
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("far_ms", PROTOCOLS)
 def test_the_maximum_throughput_is_that_of_the_quorum(
     tmp_path: Path, far_ms: int, monkeypatch: pytest.MonkeyPatch

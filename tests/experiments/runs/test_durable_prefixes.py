@@ -60,6 +60,7 @@ def fsync_end_times(protocol: str, replica: int | None) -> tuple[int, ...]:
     return tuple(sorted(end for end in found if 0.2 * SECOND_NS < end < DURATION_S * SECOND_NS))
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     "part",
     [slice(20, 21), *(pytest.param(slice(n, None, PARTS), marks=pytest.mark.slow) for n in range(PARTS))],

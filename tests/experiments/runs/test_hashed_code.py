@@ -91,6 +91,7 @@ def test_an_edit_of_a_commands_own_modules_asks_for_a_restart(tmp_path, monkeypa
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_study_resumes_after_an_edit_of_a_report_but_not_of_a_protocol_or_a_metric(tmp_path):
     package = shutil.copytree(ROOT / "consensus_bench", tmp_path / "consensus_bench")
     shutil.copytree(ROOT / "topologies", tmp_path / "topologies")

@@ -56,6 +56,7 @@ def test_the_remedy_for_too_few_samples_suffices_for_the_site_with_the_fewest(ma
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_named_runs_decide_the_limit(tmp_path):
     settings = {"protocols": ["raft"], "clients": 2, "duration": 3, "limits": ["p99_ms=900"], "no_sweeps": True}
     first = consensus_bench.compare(**settings, runs=2, jobs=1, out=tmp_path / "first")

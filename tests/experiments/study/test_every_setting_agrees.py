@@ -244,6 +244,7 @@ def test_a_study_plans_the_runs_of_its_command(kind, name, entry):
     assert other_runs(kind, name, entry) == []
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize(("kind", "name", "entry"), [*parameters(OTHER_REPORTS, concerns_the_report)])
 def test_a_study_shows_what_its_command_shows(kind, name, entry):
     study, commands = experiments(kind, name, entry)

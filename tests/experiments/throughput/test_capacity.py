@@ -110,6 +110,7 @@ def test_estimates_match_closed_forms(costs: Any, options: Any, resource: str, e
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_limit_that_slowing_hides_is_found_at_full_scale(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(searching, "SLOWED_RATE", 300)
     search = estimate_of(protocols=[f"{HERE}/limited_protocols.py:Throttled"], profile={"receive_us": 300})
@@ -121,6 +122,7 @@ def test_a_limit_that_slowing_hides_is_found_at_full_scale(monkeypatch: pytest.M
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_batching_does_not_lower_the_maximum_of_the_fastest_quorum() -> None:
     """With large values, the far followers lag, so the leader's NIC does not carry a copy for each."""
     setup = prepare(Scenario.of({"protocols": ["raft"], "workload": {"size": 16_384}}, ""))

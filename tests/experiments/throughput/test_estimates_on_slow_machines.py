@@ -11,6 +11,7 @@ from consensus_bench.experiments.throughput.tasks import scorecard_searches
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("protocol", "costs", "limit_ops"),
     [

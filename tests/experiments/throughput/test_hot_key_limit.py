@@ -173,6 +173,7 @@ def test_a_key_starves_if_its_writes_finish_only_after_the_load(hot_ms, starves)
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(("protocol", "resource"), [("epaxos", "CPU"), ("epaxos-imdea", "hot key")])
 def test_the_simulated_preset_is_limited_by_its_hot_key(protocol, resource):
     scenario = {"protocols": [protocol], "conflict": 4, "profile": {"receive_us": 12}}

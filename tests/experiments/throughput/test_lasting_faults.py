@@ -55,6 +55,7 @@ def test_a_slow_replica_that_nobody_needs_only_falls_behind() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_backlog_that_only_fills_the_batches_is_no_saturation() -> None:
     search = planned(
         protocols=["raft-etcd"],
@@ -68,6 +69,7 @@ def test_a_backlog_that_only_fills_the_batches_is_no_saturation() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(("faults", "served_ops"), [([], 1534), (["crash-leader@0"], 1676)])
 def test_slowly_filling_batches_reach_what_a_long_overloaded_run_serves(faults: list[str], served_ops: float) -> None:
     """After the crash, London executes every write and receives two thirds of the requests, which allows at most
@@ -85,6 +87,7 @@ def test_slowly_filling_batches_reach_what_a_long_overloaded_run_serves(faults: 
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_batching_neither_dilutes_a_short_fault_nor_caps_the_maximum_at_what_is_served_during_it():
     batched = {"profile": {"execute_us": 434, "request_us": 217}, "options": {"*": {"batch_size": 100}}}
     batched["sites"] = ["Frankfurt", "London", "Paris"]

@@ -219,6 +219,7 @@ def test_only_metrics_may_be_larger_than_a_scenario(tmp_path, monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_week_of_five_members_at_a_sample_a_minute_is_read(tmp_path):
     steps = {minute / 60: (10**9 + 600 * minute, minute // 100) for minute in range(7 * 1440 + 1)}
     file = tmp_path / "week.txt"

@@ -113,6 +113,7 @@ def test_invalid_traces_are_rejected(data, cause):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_reading_needs_little_memory_per_row():
     def peak(rows):
         data = (HEADER + "".join(f"{n},Tokyo,put,k{n % 100},16\n" for n in range(rows))).encode()

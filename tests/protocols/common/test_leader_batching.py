@@ -90,6 +90,7 @@ def test_random_schedules_with_batches(protocol, settings):
     [({"batch_size": 2}, {"timeouts": 1, "timers": ("batch",)}), ({"thrifty": True}, {"timeouts": 0})],
 )
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_model_checker_finds_no_violation(protocol, settings, bounds):
     report = explore(protocol.name, Bounds(proposers=1, ballots=1, first_leader=0, **bounds), settings)
     assert (report.extent, report.trace, report.missing) == ("closed", None, [])

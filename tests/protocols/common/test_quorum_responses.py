@@ -110,6 +110,7 @@ def test_a_forwarded_request_waits_for_the_disk_only_as_in_etcd(after_sync, kind
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_model_checker_loses_a_fast_decision_that_was_not_durable():
     bounds = Bounds(commands=1, crashes=1, states=150_000)
     trace = explore(f"{epaxos_mutants.__file__}:RespondsBeforeFsync", bounds, {}).trace
@@ -149,6 +150,7 @@ def test_dense_faults_of_slow_disks_lose_no_response(protocol, options):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(("protocol", "options"), [(UNSAFE, {}), (f"{UNSAFE}+groups", {"groups": 3})], ids=["1", "3"])
 def test_those_faults_expose_a_leader_that_counts_pending_writes(protocol, options):
     assert is_violated(protocol, LEASES | options, runs=20)

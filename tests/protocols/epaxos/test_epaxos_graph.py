@@ -129,6 +129,7 @@ def replay(log: RandomLog, events: list[tuple[str, tuple[int, int]]], pairwise: 
     return done
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("pairwise", [True, False], ids=["pairwise", "published"])
 @pytest.mark.parametrize("examples", [10, pytest.param(150, marks=pytest.mark.slow)])
 def test_execution_order_matches_the_reference(pairwise: bool, examples: int) -> None:

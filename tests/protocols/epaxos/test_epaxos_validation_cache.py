@@ -35,6 +35,7 @@ def test_a_command_that_arrives_between_two_validations_is_found(settings):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.interpreted
 @pytest.mark.parametrize("settings", [*VARIANTS, {"snapshot_every": 2, "batch_size": 2}], ids=str)
 def test_the_cache_agrees_with_a_scan_in_random_runs(settings, monkeypatch):

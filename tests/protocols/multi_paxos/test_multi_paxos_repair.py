@@ -198,6 +198,7 @@ def test_a_long_log_is_fetched_before_repair_completes(monkeypatch: pytest.Monke
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_repair_completes_under_load() -> None:
     """About 400 slots are chosen per round trip, so peers must not wait for a complete catch-up before replying."""
     workload = Workload(rate=5000.0, conflict=0.0)

@@ -23,6 +23,7 @@ def test_the_page_shows_the_committed_results():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("name", ["far 1000 ms 10/s", "far 1000 ms 200 clients", "three 1000 ms crash-leader"])
 def test_a_new_simulation_is_within_the_targets(name):
     case = BY_NAME[name]

@@ -671,6 +671,7 @@ def test_spare_servers_replace_members_under_load() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_random_schedules_with_membership_changes() -> None:
     """Every second schedule has few enough faults for many changes to complete."""
     protocol, total = find_protocol("raft"), Summary()

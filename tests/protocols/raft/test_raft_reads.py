@@ -239,6 +239,7 @@ def test_read_latency_at_the_leader(reads: str, round_trips: int) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_random_schedules_with_leases() -> None:
     """Timers may fire late but never early in these runs, because leases assume this."""
     protocol, total = find_protocol("raft"), Summary()

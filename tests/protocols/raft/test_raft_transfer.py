@@ -163,6 +163,7 @@ def test_an_ineligible_transferee_declines() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_random_schedules_with_transfers() -> None:
     protocol, total = find_protocol("raft"), Summary()
     for seed in range(120):

@@ -113,6 +113,7 @@ def test_a_candidate_that_yields_keeps_its_vote(restarts):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_variant_passes_a_soak(tmp_path):
     result = consensus_bench.soak(SPEC, runs=3, jobs=1, out=tmp_path / "soak")
     assert result.ok

@@ -33,6 +33,7 @@ def described(tmp_path_factory):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("command", "printer", "settings"),
     [

@@ -20,6 +20,7 @@ OLDER = Path(__file__).parents[1] / "older"
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("kind", ["compare", "failover"])
 def test_an_older_folder_has_a_report(
     kind: str, tmp_path: Path, golden: Callable[[str, str], None], monkeypatch: pytest.MonkeyPatch

@@ -136,6 +136,7 @@ def site_crashes(faults, folder, **settings):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_site_crash_has_one_answer_however_it_is_written(tmp_path):
     faults = [f"crash-site:{VIRGINIA}", "crash-site:leader", f"crash-site:{VIRGINIA},connections=close"]
     result = site_crashes(faults, tmp_path)

@@ -28,6 +28,7 @@ def stepped(folder: Path, pages: list[Path]) -> dict[str, list[dict]]:
     return {stem: found["scenes"] for stem, found in inspected(folder, HERE / "step_through.js", pages).items()}
 
 
+@pytest.mark.xslow
 def test_every_attack_trace_plays_to_its_end(tmp_path):
     shown = stepped(tmp_path, [consensus_bench.view(file, out=tmp_path / f"{file.stem}.html").file for file in TRACES])
     assert len(shown) > 30
@@ -54,6 +55,7 @@ def test_a_scene_can_be_drawn_without_the_element(tmp_path):
     assert ("<script" in dom, dom.count('class="card '), "translate(-17)" in dom) == (False, 3, True)
 
 
+@pytest.mark.xslow
 def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
     name = "<script><u>'&<img>"  # a slash would separate two names of the site
@@ -68,6 +70,7 @@ def test_benchmark_views_play_and_site_names_stay_text(tmp_path, monkeypatch):
     assert all(name in scene["text"] and scene["steps"] > 3 for scenes in shown.values() for scene in scenes)
 
 
+@pytest.mark.xslow
 def test_a_failover_trial_with_roles_and_a_saved_scenario_play(tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
     run = consensus_bench.failover(
@@ -83,6 +86,7 @@ def test_a_failover_trial_with_roles_and_a_saved_scenario_play(tmp_path, monkeyp
     assert shown["run"][0]["names"] == ["Virginia", "Oregon", "Dublin", "Cape Town"]
 
 
+@pytest.mark.xslow
 def test_a_partition_is_drawn_between_its_sides(tmp_path):
     (file := tmp_path / "seed-1.toml").write_text(
         "protocols = ['raft']\nsites = ['us-east-1', 'us-east-2', 'us-west-2']\nwarmup = 0.5\nduration = 2\n"
@@ -93,6 +97,7 @@ def test_a_partition_is_drawn_between_its_sides(tmp_path):
     assert (scene["barriers"], scene["opensAtEnd"], {1000, 1100} <= {*scene["marks"]}) == (2, False, True)
 
 
+@pytest.mark.xslow
 def test_the_cards_of_a_saved_scenario_show_the_disputed_position(tmp_path):
     (file := tmp_path / "seed-1.toml").write_text(
         f"protocols = ['{HERE.parents[1]}/mutants/raft_mutants.py:KeepsConflicts']\nclient_timeout_ms = 500\n"
@@ -107,6 +112,7 @@ def test_the_cards_of_a_saved_scenario_show_the_disputed_position(tmp_path):
     assert sorted(int(chip.partition("\u00d7")[2] or 1) for chip in scene["chips"]) == sorted(flying.values())
 
 
+@pytest.mark.xslow
 def test_livelocks_are_marked_and_values_stay_text(tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
     command = Command(0, 1, "swap", MARKUP, 1)

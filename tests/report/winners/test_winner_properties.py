@@ -119,6 +119,7 @@ def check_names(rule, protocols, order):
         assert {*second.winners} <= {*WORDS[rule](second).replace(",", "").split()}
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("examples", [10, pytest.param(300, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("rule", RULES)
 def test_each_winner_leads_each_loser_in_any_order(rule, examples):
