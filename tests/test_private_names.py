@@ -102,6 +102,5 @@ def test_no_module_has_an_underscore():
 
 
 @pytest.mark.slow
-@pytest.mark.xslow
 def test_no_module_uses_the_private_names_of_another():
     assert foreign_private_names(sources()) == set()

@@ -25,8 +25,10 @@ def test_failover_separates_reads_from_writes(tmp_path):
     run = FailoverReport(tmp_path)
     section = run.summary_section()
     latencies = [float(cell.removesuffix(" ms")) for _, cell in section.headline[0].rows if cell.endswith(" ms")]
-    reads_before, reads_after, writes_before, writes_after = latencies
+    reads_before, reads_after, *reads_elsewhere = latencies[:4]
+    writes_before, writes_after, *writes_elsewhere = latencies[4:]
     assert reads_before == 0 < reads_after < writes_before
+    assert reads_elsewhere == [0, 0] and writes_elsewhere == pytest.approx([100, 100], rel=0.02)
     assert writes_after == pytest.approx(writes_before, rel=0.02)  # Tokyo's writes still travel to the leader
     assert "reads=local" in section.headline[0].caption
     assert impact_tables(run, run.faults[0])[0].columns[-2:] == ["reads ms", "writes ms"]

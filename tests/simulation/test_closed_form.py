@@ -20,6 +20,7 @@ import random
 
 import numpy as np
 import pytest
+from msgspec.structs import replace
 from worlds import NS_PER_MS, geography_of, quorum_ms, round_trip_ms
 
 from consensus_bench.simulation.network import Geography
@@ -121,7 +122,8 @@ def test_several_replicas_in_a_region(replicas: str, clients: str) -> None:
     for entry in summarise(topology, sites, client_sites).latencies:
         if entry.leader is not None:
             for protocol in ("multi-paxos", "raft"):
-                got = medians_ms(protocol, geography, places[entry.leader])
+                leader = places[entry.leader]
+                got = medians_ms(protocol, replace(geography, tie_order=geography.sites().tie_order(leader)), leader)
                 assert got == pytest.approx(list(entry.per_site_ms.values()), abs=TOLERANCE_MS), entry.leader
         elif entry.protocol == "epaxos, fast path":
             got = medians_ms("epaxos", geography, None)
