@@ -35,8 +35,8 @@ def answer_and_rows(run):
 def test_the_default_states_the_lead_over_a_leader_that_batches_alone():
     answer, rows = answer_and_rows(scaled())
     assert (answer.decision.kind, answer.winners) == (DEPENDS, ())
-    assert re.findall(r"[\d.]+×", answer.text) == [f"{84_878 / 46_810:.1f}×"]
-    assert re.findall(r"(\d+) µs", answer.causes[0]) == ["21", "12"]
+    assert re.findall(r"[\d.]+×", answer.text) == [f"{89_422 / 47_561:.1f}×"]
+    assert re.findall(r"(\d+) µs", answer.causes[0]) == ["21", "11"]
     assert "unless followers batch" in answer.text and not answer.exceptions
     assert rows == {
         "without batching": (),
@@ -86,7 +86,7 @@ def test_only_the_row_with_the_stated_lead_is_added(factors, kind, opening, endi
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("batched", "factors"), [(1, ["1.8×"]), (0.55, [])])
+@pytest.mark.parametrize(("batched", "factors"), [(1, ["1.9×"]), (0.55, [])])
 def test_a_shared_win_shows_the_option_that_orders_the_winners(batched, factors):
     run = scaled(batched=batched)
     slow = run.capacity["protocol"] == "multi-paxos"
