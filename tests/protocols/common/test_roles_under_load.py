@@ -94,7 +94,8 @@ def test_a_witness_keeps_trying_to_hand_over(fault: str, check_quorum: bool) -> 
 @pytest.mark.parametrize("fault", ["hand-over:leader@1", "partition:replicas>leader@1+3", "stalling-disk:leader@1+3"])
 @each_protocol
 def test_no_transfer_goes_to_the_nearest_replica_if_it_cannot_lead(protocol: str, fault: str) -> None:
-    can_transfer = {"sync_blocks_leader": False} if protocol == "raft-etcd" else {}  # a blocked leader sends nothing
+    unblocked = {"sync_blocks_leader": False, "sync_in_loop": False}
+    can_transfer = unblocked if protocol == "raft-etcd" else {}  # a blocked leader sends nothing
     world = run(protocol, [fault], 5, witnesses=(1,), learners=(2,), transfer_on_step_down=True, **can_transfer)
     assert leaders(world) == [0, 3] and times(world, 3)[0] < 3.5
 
