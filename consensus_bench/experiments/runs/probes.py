@@ -27,6 +27,7 @@ FULL: Final = 0.98
 """A resource counts as fully used at this utilization."""
 OVERLOADED: Final = 1.03
 """Above this utilization a resource's queue grows, even if client latency does not show it."""
+_DRAINING: Final = 1.05
 _CROWDED: Final = 0.9
 """Above this utilization of a NIC, catch-up traffic competes with new commands."""
 _NEGLIGIBLE: Final = 0.02
@@ -91,6 +92,11 @@ class Probe(msgspec.Struct, frozen=True):
         """Whether a link of the quorum is nearly full, and a replica outside it lags. The queue to that replica empties
         when it begins to lag, and the responses in it inflate the throughput of a short run."""
         return self.fullest_link > _CROWDED and any(lag.grows for lag in self.numbers.lags) and not self.strands_clients
+
+    @property
+    def drains_backlog(self) -> bool:
+        """Whether clearly more operations complete than arrive, so that the queues of the start raise the latency."""
+        return self.served_ops > _DRAINING * self.offered_ops
 
     def speedup_if(self, message_factor: float = 1.0, dependency_factor: float = 1.0) -> float:
         """Return by what factor the capacity would change if messages, or only their dependencies, cost that many times

@@ -170,3 +170,17 @@ def test_a_short_level_that_passes_an_overload_does_not_overrule_a_search_at_ful
     found = Findings(search, passing_every_level)
     assert max(run.level for run in found.runs if run.purpose == "load") > found.capacity.ops
     assert (found.capacity, found.probes) == (before_sweep.capacity, before_sweep.probes)
+
+
+@pytest.mark.parametrize(("served_share", "factor"), [(1.02, 1), (1.13, 2)])
+def test_a_busy_level_that_still_drains_its_first_backlog_warms_up_longer(served_share, factor):
+    def draining(run):
+        result = Model()(run)
+        if run.purpose != "load":
+            return result
+        backlog = replace(result.numbers.backlog, completed_ops=served_share * run.level)
+        return replace(result, numbers=replace(result.numbers, backlog=backlog))
+
+    [search] = searches(prepare(make_throughput(ROUND)))
+    warmups_s = {run.level: run.settings.warmup_s for run in Findings(search, draining).runs if run.purpose == "load"}
+    assert warmups_s[5300] == factor * warmups_s[3100]  # 85 % and 50 % busy
