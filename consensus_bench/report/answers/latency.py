@@ -15,7 +15,7 @@ from consensus_bench.report.common.formatting import joined
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
 from consensus_bench.report.common.pages.page import latency_cell
-from consensus_bench.report.winners.decision import Decision, gap
+from consensus_bench.report.winners.decision import TIE, Decision, gap
 from consensus_bench.report.winners.latency import SIMILAR, deciding_statistic, tail_name
 
 _SAME_LEAD: Final = 0.02
@@ -92,9 +92,12 @@ def price_of_availability(decision: Decision) -> tuple[str, ...]:
     winners_ms = min((means[name] for name in decision.winners if name in means), default=math.inf)
     if math.isinf(winners_ms):
         return ()
-    fastest = min(means, key=means.__getitem__)
-    lead = 1 - means[fastest] / winners_ms
-    return (f"But {whose([fastest])} mean is {100 * lead:.0f} % lower.",) if lead > SIMILAR else ()
+    faster = {name: ms for name, ms in means.items() if ms < (1 - SIMILAR) * winners_ms}
+    if not faster:
+        return ()
+    fastest = [name for name, ms in faster.items() if gap(min(faster.values()), ms) <= TIE]
+    lead = 1 - max(means[name] for name in fastest) / winners_ms
+    return (f"But {whose(fastest)} mean is {100 * lead:.0f} % lower.",)
 
 
 def load_notes(decision: Decision) -> tuple[Note, ...]:

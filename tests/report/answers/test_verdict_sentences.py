@@ -193,8 +193,10 @@ def test_a_wait_for_the_client_timeout_comes_with_the_time_to_a_new_leader():
     both = downtime(3000, 3000, left_out=dict.fromkeys("ab", "client timeout"))
     waits = "a and b are down for 3.0 s, partly because of the client timeout"
     assert timeout_clauses(both, {}) == timeout_clauses(both, {"a": 4700}) == [waits]
-    assert timeout_clauses(both, {"a": 1100}) == [f"{waits}, although a has a new leader after 1.1 s"]
-    assert timeout_clauses(both, {"a": 1100, "b": 1100}) == [f"{waits}, although they have a new leader after 1.1 s"]
+    assert timeout_clauses(both, {"a": 1100}) == [f"{waits}, although a has a working leader after 1.1 s"]
+    assert timeout_clauses(both, {"a": 1100, "b": 1100}) == [
+        f"{waits}, although they have a working leader after 1.1 s"
+    ]
     assert timeout_clauses(downtime(3000, 3000), {"a": 1100}) == []
 
 
@@ -310,3 +312,10 @@ def test_a_leader_may_have_the_higher_tail_only_against_a_rival():
 def test_a_timeout_explains_only_the_measured_wait(wait_ms, is_repeated):
     part = timeout_part([wait_ms], 3000)
     assert part.startswith(f"{wait_ms / 1000} s") and ("repeated" in part) == is_repeated
+
+
+@pytest.mark.parametrize(("b", "c", "price"), [(50, 51, "b and c's mean is 49"), (88, 92, "b's mean is 12")])
+def test_the_price_of_availability_names_all_that_tie(b, c, price):
+    values = {"mean": {"a": 100, "b": b, "c": c, "d": 95}}
+    decision = Decision(kind="win", tiers=(("a",), (*"bcd",)), values=values)
+    assert price_of_availability(decision) == (f"But {price} % lower.",)

@@ -11,7 +11,12 @@ from consensus_bench.report.answers.downtime import timeout_clauses
 from consensus_bench.report.answers.downtime_causes import downtime_causes, quorum_causes, timeout_tails
 from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.downtime_phases import phases_at
-from consensus_bench.report.common.outcomes.trials import median_elections_ms, usually_timed_out, without_cut_off
+from consensus_bench.report.common.outcomes.trials import (
+    median_elections_ms,
+    timeout_waits_ms,
+    usually_timed_out,
+    without_cut_off,
+)
 from consensus_bench.report.common.setup.conditions import run_lines
 from consensus_bench.report.winners.downtime import decide_downtime
 
@@ -110,3 +115,17 @@ def test_a_tail_of_timeouts_has_only_long_trials_with_a_retry():
     rows = trials([1700, 1700, 1700, 5000, 6000], [0, 0, 600, 3300, 4300], retried=[1, 1, 1, 0, 1])
     [tail] = timeout_tails(rows, 3000)
     assert "1 of 5" in tail and "Raft is down for 6.0 s, 4.3 s of it" in tail
+
+
+@pytest.mark.parametrize(("repeated_ms", "saved_ms"), [(nan, 600), (0, 600), (400, 1000)])
+def test_a_trial_without_a_retry_does_not_save_what_the_others_do(repeated_ms, saved_ms):
+    waits_ms = [repeated_ms, nan, nan, 1200, 1200, 1200, 500]
+    rows = trials([2400] * 3 + [3000] * 4, waits_ms, retried=[0] * 3 + [4] * 4)
+    assert timeout_waits_ms(rows) == {"raft": saved_ms}
+
+
+def test_only_trials_with_a_second_election_count_as_such():
+    second = trials([3400] * 8, last_leader_ms=3200, elect_ms=3300, election_rounds=2)
+    late = trials([3400] * 2, detect_ms=2900, last_leader_ms=3200, elect_ms=3300)
+    rows = pd.concat([trials([1700] * 75, protocol="paxos"), trials([1700] * 65), second, late], ignore_index=True)
+    assert re.findall(r"\d[\d.]*", downtime_causes(rows, 1000)[-1]) == ["8", "75", "1.7"]

@@ -103,8 +103,13 @@ def _usual_repeats(trials: Frame, column: str) -> Frame:
 
 
 def _saved_ms(trials: Frame, column: str) -> float:
+    """A trial without a repeat gets the usual wait. If no client retried, it gets that of such trials, or none."""
+    has_retried = trials["retried"] > 0
+    repeats_ms = trials.loc[~has_retried, "retry_wait_ms"].dropna()
+    without_retry_ms = median_trial(repeats_ms) if len(repeats_ms) else 0.0
     usual_ms = median_trial(_usual_repeats(trials, column)["retry_wait_ms"])
-    waits_ms = trials["retry_wait_ms"].fillna(usual_ms)
+
+    waits_ms = trials["retry_wait_ms"].fillna(has_retried.map({True: usual_ms, False: without_retry_ms}))
     return median_trial(trials[column]) - median_trial(trials[column] - waits_ms)
 
 
@@ -124,7 +129,7 @@ def waited_for_timeout(trials: Frame, column: str) -> Series:
 
 
 def median_elections_ms(trials: Frame) -> dict[str, float]:
-    """Return the median time to a new leader of each protocol that elected one."""
+    """Return the median time until a new leader can commit, for each protocol that elected one."""
     by_protocol = split_by(without_idle_time(trials).dropna(subset="elect_ms"), "protocol")
     return {name: median_trial(own["elect_ms"]) for name, own in by_protocol.items()}
 
