@@ -27,7 +27,10 @@ def counts_as_injected(outcome: str, is_before_load: bool = False) -> bool:
 
 
 def injected_faults(log: Iterable[Injected], settings: Settings) -> list[str]:
-    """Return the faults that were injected in a run. Those that ``settings`` do not list count by their kind."""
+    """Return the faults that were injected in a run.
+
+    Those that ``settings`` do not list count by their kind, because the nemesis and user processes react to the run.
+    """
     listed = {fault_line(fault) for fault in settings.faults}
     load_ns = SECOND_NS * load_start_s(settings.workload.keys, settings.workload.rate, settings.warmup_s)
     injected = (each for each in log if counts_as_injected(each.outcome, each.end_ns < load_ns))

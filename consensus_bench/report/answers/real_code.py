@@ -15,6 +15,7 @@ from consensus_bench.simulation.faults.targets import parse_selector
 
 LATENCY_CAVEAT: Final = "This EPaxos is a best case; the preset epaxos-imdea models real code."
 FAILOVER_CAVEAT: Final = "In three real EPaxos implementations, a stalled hot key could stop other keys."
+TIE_CAVEAT: Final = "In real code, a leaderless protocol often leads where the simulation ties."
 _STALLING_WRITES: Final = 15
 """The writes to one key per quorum round trip from which the published order stalls: 140/s at the default sites."""
 _REGION_MS: Final = 3
@@ -39,10 +40,20 @@ def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ..
 
 
 def throughput_caveats(run: ComparisonFolder, *decisions: Decision) -> tuple[str, ...]:
-    """Say if EPaxos wins one of the ``decisions`` at a load that its hot key bears only with this project's order."""
+    """Say if EPaxos wins one of the ``decisions`` at a load that its hot key bears only with this project's order.
+
+    Most simulated ties between a leader and a leaderless protocol were a leaderless lead in published measurements.
+    """
     manifest = run.recorded
+    if all(_ties_across_designs(manifest, decision) for decision in decisions):
+        return (TIE_CAVEAT,)
+
     ops = max(best_case_ops(manifest, decision) for decision in decisions)
     return order_caveats(ops * _hot_write_share(run), quorum_round_ms(manifest)) if ops else ()
+
+
+def _ties_across_designs(manifest: Manifest, decision: Decision) -> bool:
+    return decision.kind == "tie" and {name in manifest.leaderless for name in decision.ranked} == {True, False}
 
 
 def best_case_ops(manifest: Manifest, decision: Decision) -> float:

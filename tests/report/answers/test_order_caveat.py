@@ -90,3 +90,8 @@ def test_a_search_has_the_line_only_with_a_hot_key(tmp_path, conflict, count):
 def test_a_win_in_any_of_the_decisions_gets_the_line():
     win = Decision(kind="win", tiers=(("epaxos",), ("raft",)), values={"maximum": {"epaxos": 85_000}})
     assert throughput_caveats(run_with(), win, Decision(kind="tie"))
+
+
+@pytest.mark.parametrize(("rival", "count"), [("epaxos", 1), ("multi-paxos", 0)])
+def test_only_a_tie_with_a_leaderless_protocol_may_hide_a_lead(rival, count):
+    assert len(throughput_caveats(run_with(), Decision(kind="tie", tiers=(("raft", rival),)))) == count

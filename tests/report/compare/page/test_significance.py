@@ -143,3 +143,11 @@ def test_a_short_warm_up_is_reported(tmp_path: Path) -> None:
     slow = run.operations["due_ns"] < 3_000_000_000
     run.operations.loc[slow, "answered_ns"] += 200_000_000
     assert "Raft settles after 3" in warm_up(run)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seeds", "is_tested"), [(3, False), (6, True)])
+def test_medians_without_an_interval_are_not_called_alike(seeds, is_tested, tmp_path, monkeypatch):
+    monkeypatch.setattr("consensus_bench.report.compare.page.significance._uses_medians", lambda _: True)
+    [row] = differences(load(run_folder.write(tmp_path, ("paxos", "raft"), seeds=seeds))).tables[0].rows
+    assert (row[-1].startswith("significant"), row[-1] == "not tested") == (is_tested, not is_tested)

@@ -29,3 +29,12 @@ def test_a_lead_that_one_seed_cannot_confirm_has_not_ended(ms, end_ops, tmp_path
     run.load["offered_ops"] = [100, 200, 100, 200]
     run.load["sites_mean_ms"] = [100, 100, 50, ms]
     assert lead_limits(run, ["epaxos"]).mean_ops == end_ops
+
+
+def test_a_saturated_level_has_no_latency_even_if_its_short_run_had_one(tmp_path):
+    run = known.write(tmp_path, (known.summary, known.load))
+    run.load["offered_ops"] = [100, 200, 100, 200]
+    run.load["sites_mean_ms"] = [100, 100, 50, 50]
+    run.load["saturated"] = [0, 0, 0, 1]
+    assert unranked_tails(run, "load") == ["At 100 ops/s, the p99 is 266 ms under Raft; 166 ms under EPaxos."]
+    assert lead_limits(run, ["epaxos"]).mean_ops == 200

@@ -1,0 +1,39 @@
+"""Values from few operations are neither raised by one stray timeout, nor finite under overload."""
+
+import math
+
+import pytest
+
+from consensus_bench.experiments.comparison.leader_crash import _Observed, crash_runs
+from consensus_bench.experiments.comparison.scorecard import populations
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.failover.trial import cost
+from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.experiments.runs.measure import measure, window_of
+
+
+@pytest.mark.slow
+def test_the_latency_after_a_crash_omits_a_last_attempt_at_the_crashed_replica():
+    setup = prepare(make_scenario({"sites": ["eu-west-1:3"], "protocols": ["raft"]}))
+    run = next(each for each in crash_runs(setup) if each.seed == 8)
+    result, table = measure(run)
+    impact = cost(_Observed.of(run, result.numbers), table, setup.client_sites)
+
+    is_late = column(table, "due_ns") > impact.fault_ns + 1.5e9
+    assert column(table[is_late], "attempts").max() == 2
+    assert 3 < impact.outages["eu-west-1a"].after_ms < 5  # two or three round trips and an fsync, each of 1 ms
+
+
+@pytest.mark.parametrize(("rate", "is_overloaded"), [(30, False), (200, True)])
+def test_the_hot_key_waits_in_the_same_queue(rate, is_overloaded):
+    scenario = {
+        "sites": ["eu-west-1:3"], "protocols": ["raft"], "profile": {"execute_us": 7000}, "seeds": 1, "duration": 4,
+        "workload": {"rate": rate, "conflict": 3}, "load_rates": [], "conflict_levels": [],
+    }  # fmt: skip
+    setup = prepare(make_scenario(scenario))
+    [run] = plan(setup)
+    found = dict(populations([(measure(run)[1], window_of(run.settings))], setup.shares))
+    assert 0 < found["contended_count"] < 40
+    assert math.isinf(found["private_p50_ms"]) == math.isinf(found["contended_p50_ms"]) == is_overloaded
