@@ -56,7 +56,9 @@ def check(line):
         raise Planned
 
     with pytest.MonkeyPatch.context() as patch, suppress(Planned):
-        patch.setattr("consensus_bench.api.running.run_experiment", plan)
+        # The defining module comes last, because one that is imported under its patch would keep it for good.
+        for module in ("benchmarks", "leader_election", "studies", "running"):
+            patch.setattr(f"consensus_bench.api.{module}.run_experiment", plan)
         invoke(line)
 
 
