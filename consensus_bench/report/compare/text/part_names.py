@@ -6,7 +6,7 @@ from typing import Final
 
 from consensus_bench.experiments.comparison.causes import GIVEN
 from consensus_bench.report.compare.samples.latency_rows import CAUSES, UNATTRIBUTED
-from consensus_bench.report.compare.text.causes import PARTS, Part, given_split
+from consensus_bench.report.compare.text.causes import PARTS, Part, given_split, tracks_conflicts
 from consensus_bench.report.load import ComparisonFolder
 
 TRIP: Final = "trip to leader"
@@ -22,7 +22,7 @@ def path_name(run: ComparisonFolder, protocol: str, workload: str = GIVEN) -> st
     """
     recorded = run.recorded
     has_only_writes = not recorded.workload.reads and workload in (GIVEN, "hot_key")
-    awaits_quorum = recorded.leaders.get(protocol) or _tracks_conflicts(run, protocol)
+    awaits_quorum = recorded.leaders.get(protocol) or tracks_conflicts(run, protocol)
     is_quorum = has_only_writes and awaits_quorum and {*run.client_sites} <= {*recorded.sites}
     return "quorum" if is_quorum else "network"
 
@@ -41,10 +41,6 @@ def phase_names(run: ComparisonFolder) -> dict[str, str]:
     rows = run.breakdown
     for phase in _CONFLICT_PHASES:
         delayed = rows.loc[rows[phase] > _VISIBLE * rows["total_ms"], "protocol"]
-        if all(_tracks_conflicts(run, name) and given_split(run, name) for name in delayed.unique()):
+        if all(tracks_conflicts(run, name) and given_split(run, name) for name in delayed.unique()):
             names[phase] = f"{parts['conflicts_ms']}: {names[phase]}"
     return names
-
-
-def _tracks_conflicts(run: ComparisonFolder, protocol: str) -> bool:
-    return "execution_order" in run.recorded.options_of(protocol)
