@@ -15,7 +15,7 @@ from consensus_bench.simulation.faults.targets import parse_selector
 
 LATENCY_CAVEAT: Final = "This EPaxos is a best case; the preset epaxos-imdea models real code."
 FAILOVER_CAVEAT: Final = "In three real EPaxos implementations, a stalled hot key could stop other keys."
-TIE_CAVEAT: Final = "In real code, a leaderless protocol often leads where the simulation ties."
+_TIE_CAVEAT: Final = "In real code, a leaderless protocol often leads where the simulation ties."
 _STALLING_WRITES: Final = 15
 """The writes to one key per quorum round trip from which the published order stalls: 140/s at the default sites."""
 _REGION_MS: Final = 3
@@ -46,7 +46,7 @@ def throughput_caveats(run: ComparisonFolder, *decisions: Decision) -> tuple[str
     """
     manifest = run.recorded
     if all(_ties_across_designs(manifest, decision) for decision in decisions):
-        return (TIE_CAVEAT,)
+        return (_TIE_CAVEAT,)
 
     ops = max(best_case_ops(manifest, decision) for decision in decisions)
     return order_caveats(ops * _hot_write_share(run), quorum_round_ms(manifest)) if ops else ()
