@@ -120,11 +120,15 @@ class Probe(msgspec.Struct, frozen=True):
         return piles_up or self.utilization > OVERLOADED or not self.numbers.commits
 
     @property
+    def nearly_keeps_up(self) -> bool:
+        """Whether the backlog grows at most slightly."""
+        return self.served_ops > (1 - TRANSIENT) * self.offered_ops
+
+    @property
     def inconclusive(self) -> bool:
         """Whether a longer run may change ``saturated``: the backlog grows slightly although no resource is full, or
         catch-up traffic has not settled."""
-        slightly = self.served_ops > (1 - TRANSIENT) * self.offered_ops
-        return slightly and (self.competes_with_catch_up or (self.saturated and self.utilization < FULL))
+        return self.nearly_keeps_up and (self.competes_with_catch_up or (self.saturated and self.utilization < FULL))
 
     @property
     def cpu_us_per_op(self) -> list[float]:

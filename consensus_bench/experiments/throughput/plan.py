@@ -224,6 +224,10 @@ class Search(msgspec.Struct, frozen=True):
         mostly_executes = ops * self.logged_share * self.setup.profile.execute_us > 1e6 / 2
         return ops >= (_STALLING_OPS if mostly_executes else _CHEAP_OPS)
 
+    def fills_batches_slowly(self, ops: float) -> bool:
+        """Whether the protocol batches, and the batches take seconds to settle at the rate ``ops``."""
+        return self.batch_size > 1 and ops < _CHEAP_OPS
+
     def with_settled_batches(self, settings: Settings) -> Settings:
         """Lengthen a run that is too short to tell a backlog that fills the batches from one that keeps growing."""
         if self.batch_size == 1 or (self.variant != "configured" and settings.workload.rate >= _CHEAP_OPS):
