@@ -26,7 +26,7 @@ def test_the_latency_after_a_crash_omits_a_last_attempt_at_the_crashed_replica()
     assert 3 < impact.outages["eu-west-1a"].after_ms < 5  # two or three round trips and an fsync, each of 1 ms
 
 
-@pytest.mark.parametrize(("rate", "is_overloaded"), [(80, False), (200, True)])
+@pytest.mark.parametrize(("rate", "is_overloaded"), [(80, False), (170, True), (200, True)])
 def test_the_hot_key_waits_in_the_same_queue(rate, is_overloaded):
     scenario = {
         "sites": ["eu-west-1:3"], "protocols": ["raft"], "profile": {"execute_us": 7000}, "seeds": 1, "duration": 4,

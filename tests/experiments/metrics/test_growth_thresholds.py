@@ -136,6 +136,8 @@ def test_a_long_latency_is_unbounded_if_it_grows_with_the_run(median, earlier, l
     [
         ([0, 5, 14, 27], False, True), ([0, 4, 14, 27], False, False), ([0, 5, 14, 26], False, False),
         ([1, 2, 3, 7], True, True), ([1, 2, 3, 6], True, False), ([1, 1, 3, 20], True, False),
+        ([120, 210, 260, 280], False, True), ([120, 210, 260, 270], False, False),  # growth that slows down
+        ([1, 100, 200, 220], False, False), ([100, 200, 300, 300], False, False),  # a step, and a plateau
     ],
 )  # fmt: skip
 def test_the_operations_in_flight_rise_by_two_standard_deviations(in_flight, whole_run_rises, rises):

@@ -52,14 +52,21 @@ def test_saturation_is_recognized_with_or_without_a_stall(stall):
     assert backlog(table, WINDOW).grows and not with_stalls(WINDOW, table).stalled
 
 
+def test_a_long_stall_does_not_hide_the_saturation_before_it():
+    table = writes(stalled(2 * MS + DUE * 11 // 10, 8000, 13_000))
+    assert backlog(table, WINDOW).grows
+    assert summary(table).mean_ms == math.inf
+
+
+@pytest.mark.parametrize(("from_ms", "mean_ms"), [(4000, 6002), (500, 9502)])
 @pytest.mark.parametrize("slowest", [800, 1400, 1999])
-def test_waiting_for_the_client_timeout_is_bounded_whichever_retry_is_slowest(slowest):
-    is_retried = DUE >= 4000 * MS
+def test_waiting_for_the_client_timeout_is_bounded_whichever_retry_is_slowest(slowest, from_ms, mean_ms):
+    is_retried = from_ms * MS <= DUE
     committed = DUE + 2 * MS + is_retried * 10_000 * MS
     committed[slowest] += MS
     table = writes(committed)
     table[:, COLUMNS.index("attempts")] = 1 + is_retried
-    assert summary(table).mean_ms == pytest.approx(6002)
+    assert summary(table).mean_ms == pytest.approx(mean_ms)
 
 
 def test_saturation_is_recognized_although_clients_retry():
