@@ -136,8 +136,7 @@ def test_a_long_latency_is_unbounded_if_it_grows_with_the_run(median, earlier, l
     [
         ([0, 5, 14, 27], False, True), ([0, 4, 14, 27], False, False), ([0, 5, 14, 26], False, False),
         ([1, 2, 3, 7], True, True), ([1, 2, 3, 6], True, False), ([1, 1, 3, 20], True, False),
-        ([120, 210, 260, 280], False, True), ([120, 210, 260, 270], False, False),  # growth that slows down
-        ([1, 100, 200, 220], False, False), ([100, 200, 300, 300], False, False),  # a step, and a plateau
+        ([120, 210, 260, 280], False, False),  # lost requests, which delay no others
     ],
 )  # fmt: skip
 def test_the_operations_in_flight_rise_by_two_standard_deviations(in_flight, whole_run_rises, rises):
@@ -145,6 +144,20 @@ def test_the_operations_in_flight_rise_by_two_standard_deviations(in_flight, who
     table = joined(operations(due, [None] * len(due)), every(500, 1000, 5000, 10))
     assert latency_samples(table, window(1000, 5000, stalled=False, rising=whole_run_rises), "execute").rising is rises
     assert with_stalls(window(1000, 5000), table).rising is (rises and not whole_run_rises)
+
+
+@pytest.mark.parametrize(
+    ("in_flight", "rises"),
+    [
+        ([120, 210, 260, 280], True), ([120, 210, 260, 270], False),
+        ([2, 100, 200, 220], False), ([100, 200, 300, 295], False),
+    ],
+)  # fmt: skip
+def test_a_queue_may_grow_unevenly_but_not_in_one_step_or_to_a_plateau(in_flight, rises):
+    quarters = np.arange(1000, 6000, 1000)
+    served = np.arange(1001, 5000 + in_flight[-1])  # one per ms, so that the wait in ms is the length of the queue
+    due = np.interp(served, np.add(quarters, [1, *in_flight]), quarters)
+    assert with_stalls(window(1000, 5000), operations(due, served)).rising is rises
 
 
 @pytest.mark.parametrize(("pause_ms", "steady"), [(999, True), (1000, False)])

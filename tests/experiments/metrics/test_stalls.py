@@ -52,6 +52,13 @@ def test_saturation_is_recognized_with_or_without_a_stall(stall):
     assert backlog(table, WINDOW).grows and not with_stalls(WINDOW, table).stalled
 
 
+def test_an_earlier_outage_of_some_clients_is_no_saturation():
+    committed = DUE + 2 * MS
+    committed[::3] = stalled(committed[::3], 0, 4100)
+    committed[DUE > 4000 * MS] = 10_500 * MS
+    assert summary(writes(committed)).mean_ms == pytest.approx((committed - DUE).mean() / MS)
+
+
 def test_a_long_stall_does_not_hide_the_saturation_before_it():
     table = writes(stalled(2 * MS + DUE * 11 // 10, 8000, 13_000))
     assert backlog(table, WINDOW).grows
