@@ -39,10 +39,10 @@ def test_leases_and_large_clusters_have_no_schedules() -> None:
 
 
 def test_a_campaign_mixes_sizes_and_options() -> None:
-    runs = list(campaign("raft", (3, 5), {"pre_vote": False}, 60))
+    runs = list(campaign("raft", (3, 5), {"pre_vote": False}, 100))
     assert {run.size for run in runs} == {3, 5}
     usual = make_options(find_protocol("raft"), {"pre_vote": False}, 3)
-    assert 15 < sum(run.options == usual for run in runs) < 45
+    assert 15 < sum(run.options == usual for run in runs) < 35  # half are not varied, and half of those lack snapshots
     assert {run.options.pre_vote for run in runs} == {False}  # type: ignore[attr-defined]
 
 
