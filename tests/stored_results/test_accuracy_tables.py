@@ -3,8 +3,9 @@
 import pandas as pd
 import pytest
 
+from consensus_bench.contract.output import check_output, writing
 from consensus_bench.reproduce.report import Reproduction
-from tools.results import accuracy, etcd_load, throughput_pairs, trust
+from tools.results import accuracy, etcd_load, throughput_pairs, trust, validation
 from tools.results.pages import RESULTS, ROOT
 from tools.results.throughput_pairs import Cluster, Maxima, Pair
 
@@ -61,6 +62,16 @@ def test_a_protocol_pools_each_prediction_of_a_real_system():
         assert sorted(pooled[protocol, "Failover"]) == pytest.approx(sorted(own["error"]), abs=1e-4)
         assert worst in own.loc[own["error"].abs().idxmax(), "quantity"]
     assert ("Mencius", "Failover") not in pooled
+
+
+@pytest.mark.slow
+def test_the_pooled_page_is_current_and_is_written_again_into_a_new_run_folder(tmp_path):
+    page = tmp_path / validation.POOLED
+    with writing(page.parent) as stage:
+        (stage / "report.md").write_text("# Report\n")
+    validation.write_pooled(tmp_path)
+    assert page.read_bytes() == (ROOT / validation.POOLED).read_bytes(), "run `make docs`"
+    check_output(page.parent, page.name)
 
 
 @pytest.mark.slow

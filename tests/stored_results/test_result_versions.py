@@ -84,6 +84,11 @@ def test_a_table_from_several_results_names_the_version_of_each():
     assert text.endswith(f"<!-- end accuracy -->\n\n{sentence}\n\nText\n")
 
 
+def test_a_page_of_pooled_results_does_not_claim_the_version_of_its_folder():
+    text = versions.stamped("results/reproduce/pooled.md", "# Title\n\n<!-- end accuracy -->\n", RECORD)
+    assert re.findall(r"\d+\.\d+\.\d+", text) == ["0.8.0", "0.7.0"]
+
+
 def test_the_readme_names_the_oldest_and_the_newest_version():
     earlier = versions.stamped("README.md", "<!-- end accuracy -->\n", RECORD)
     text = versions.stamped("README.md", earlier, RECORD | {"reproduce": {"all": "0.10.0"}})

@@ -275,7 +275,7 @@ def summary_cell(errors: Sequence[float | None]) -> str:
 
 
 def table_by_protocol() -> str:
-    """Return the table of docs/validation.md that pools all comparisons of a protocol."""
+    """Return the table of results/reproduce/pooled.md, which pools all comparisons of a protocol."""
     errors = errors_by_protocol()
     rows = [
         [protocol, *(summary_cell(errors.get((protocol, column), [])) for column in _CATEGORIES)]
@@ -283,7 +283,4 @@ def table_by_protocol() -> str:
     ]
     pooled = table(("Protocol", *_CATEGORIES), rows, texts=1 + len(_CATEGORIES))
     worst_median = max(published_latency_medians().values())
-    return (
-        f"Pooled by protocol, the sizes of these errors are:\n\n{pooled}\n\n"
-        f"Against published latencies alone, the median errors are up to {100 * worst_median:.0f} %."
-    )
+    return f"{pooled}\n\nAgainst published latencies alone, the median errors are up to {100 * worst_median:.0f} %."

@@ -50,11 +50,11 @@ def _drop_diagrams(report: Path) -> None:
 
 
 def overwrite(path: Path, data: bytes) -> None:
-    """Overwrite a file, and update its checksum if its folder records one.
+    """Write a file, and update its checksum if its folder records one.
 
     With a stale checksum, the next run would treat the file as edited by the user and refuse to overwrite it.
     """
-    if data == path.read_bytes():
+    if path.exists() and data == path.read_bytes():
         return
     folder = next((parent for parent in path.parents[:2] if (parent / CHECKSUMS).exists()), None)
     if folder is None:

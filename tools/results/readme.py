@@ -7,10 +7,11 @@ from io import StringIO
 from rich.console import Console
 
 from consensus_bench.report import load, print_summary
-from tools.results.accuracy import table_by_protocol, table_by_system
+from tools.results.accuracy import table_by_system
 from tools.results.findings import further_findings, main_findings
 from tools.results.pages import RESULTS, ROOT, replace_block
 from tools.results.trust import trust_section, trust_summary
+from tools.results.validation import write_pooled
 
 
 def _scorecard() -> str:
@@ -26,7 +27,7 @@ def blocks() -> dict[str, dict[str, str]]:
         "README.md": {"findings": main_findings(run), "accuracy": trust_summary()},
         "docs/tutorial.md": {"scorecard": _scorecard()},
         "docs/findings.md": {"findings": further_findings(run)},
-        "docs/validation.md": {"trust": trust_section(), "accuracy": f"{table_by_system()}\n\n{table_by_protocol()}"},
+        "docs/validation.md": {"trust": trust_section(), "accuracy": table_by_system()},
     }
 
 
@@ -34,3 +35,4 @@ if __name__ == "__main__":
     for page, texts in blocks().items():
         for name, text in texts.items():
             replace_block(ROOT / page, name, text)
+    write_pooled(ROOT)

@@ -1,11 +1,28 @@
-"""Update the tables of published results in docs/validation.md from results/reproduce."""
+"""Update the tables of published results in docs/validation.md, and the pooled errors, from results/reproduce."""
 
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Final
 
 from consensus_bench.reproduce.report import Reproduction
+from tools.results import versions
+from tools.results.accuracy import table_by_protocol
+from tools.results.compress import overwrite
 from tools.results.pages import RESULTS, ROOT, replace_block, table
+
+POOLED: Final = "results/reproduce/pooled.md"
+_POOLED_PAGE: Final = """# Errors by protocol
+
+These are the sizes of the [errors by system](../../docs/validation.md#errors-by-system), pooled by protocol. They omit
+fitted values, the example SwiftRaft and the throughput of hashicorp/raft. `make docs` computes them from the results.
+
+<!-- begin accuracy -->
+
+{table}
+
+<!-- end accuracy -->
+"""
 
 
 def render(page: Path) -> None:
@@ -15,5 +32,12 @@ def render(page: Path) -> None:
         replace_block(page, block, table(each.columns, each.rows, each.texts))
 
 
+def write_pooled(root: Path) -> None:
+    """Write the whole page of pooled errors, because regenerating ``reproduce`` empties its folder."""
+    text = versions.stamped(POOLED, _POOLED_PAGE.format(table=table_by_protocol()), versions.read())
+    overwrite(root / POOLED, text.encode())
+
+
 if __name__ == "__main__":
     render(ROOT / "docs" / "validation.md")
+    write_pooled(ROOT)
