@@ -101,12 +101,7 @@ def has_outage(rows: Frame) -> bool:
 
 def failover_best_case(manifest: Manifest) -> list[str]:
     """Say how simulated downtimes compare with those of the experiment independent-failover."""
-    if manifest.live:
-        return []
-    evidence = "a real implementation can take much longer"
-    if any("execution_order" in options for options in manifest.options.values()):
-        evidence = "in three real EPaxos implementations, a stalled hot key could stop other keys too"
-    return [f"Failover times are a best case: {evidence}."]
+    return [] if manifest.live else ["Failover times are a best case: a real implementation can take much longer."]
 
 
 def coordinated_omission(scenario: Mapping[str, Any], *, injected: bool = False) -> list[str]:
