@@ -3,7 +3,7 @@
 Each kind has a package: comparison/, throughput/, failover/, elections/, study/ and, for ``plan``, placement/. They
 share config/ (settings), runs/ (execution), metrics/ (statistics) and upgrades/ (the files of earlier releases).
 
-How a setting gets its value. ``Source.settings`` in api/scenarios.py takes steps 2 to 4:
+How a setting gets its value. api/scenarios.py drives steps 2 to 4:
 
 1. config/fields.py: a field of a ``Config``, such as ``Scenario``, declares the default. A kind may change it.
 2. A scenario file overrides that. upgrades/scenarios.py adds the former defaults if the file has an earlier version.
