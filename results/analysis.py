@@ -176,5 +176,5 @@ with plt.rc_context({"font.family": "serif", "font.size": 8, "pdf.fonttype": 42,
     plt.show()
 
 # %%
-headlines = ["execute_mean_ms", "execute_p99_ms", "max_throughput_best_ops", "failover_other_sites_ms"]
+headlines = ["execute_mean_ms", "execute_p99_ms", "max_throughput_best_ops", "failover_surviving_sites_ms"]
 print(result.scores[headlines].T.to_latex(float_format="%.0f", escape=True))

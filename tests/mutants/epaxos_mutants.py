@@ -956,13 +956,13 @@ class RepliesForFirstKeyOnly(QuorumReads):
         super().on_query_batch(epaxos, ctx, source, ReadQueryBatch(message.process, message.round, keys))
 
 
-UNSCORED = (RespondsBeforeFsync,)
 MUTANTS: tuple[type[Mutant], ...] = (
     ServesSwapsLocally, JoinsQueryInFlight, RepliesForFirstKeyOnly,
     AcceptsBelowItsPromise, SingleBallot, RecoveryIgnoresAcceptedValues, JoinsBallotBelowItsPromise,
     IgnoresPossibleFastCommit, FastPathWithDifferingVotes, TieBrokenByArrival, ExecutesInCommitOrder,
     RespondsBeforeExecution, AcceptsWithoutPromising, PromiseNotRecorded, RefusalNotDurable, PreAcceptVoteNotDurable,
-    SendsPreAcceptBeforeFsync, SendsCommitBeforeFsync, RecoveryIgnoresUnanimousVotes, NoopConflictsWithNothing,
+    SendsPreAcceptBeforeFsync, SendsCommitBeforeFsync, RespondsBeforeFsync, RecoveryIgnoresUnanimousVotes,
+    NoopConflictsWithNothing,
     SnapshotOmitsNoops, ForgetsAcceptedNoop, ValidateIgnoresConflicts, ValidateNotRecorded,
     TryPreAcceptIgnoresConflicts, RecoveryAlwaysRestartsPhase1, SlowPathIgnoresReplies, CompactsTooEarly,
     DropsCommandReplacedByNoop, RejoinsWithoutRepair, RepairsFromMajorityOnly, ReusesInstanceNumbers,

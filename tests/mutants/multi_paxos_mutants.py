@@ -1153,11 +1153,11 @@ class JoinsQueryInFlight(QuorumReads):
             super().on_read(paxos, ctx, command)
 
 
-UNSCORED = (KeepsVotesOfEarlierBallot,)
 MUTANTS = (
     ReadsLocallyWithoutLeader, JoinsRoundInFlight, JoinsQueryInFlight,
     KeepsFirstAcceptedValue, PromiseOmitsLastSlot, IgnoresPromises, ProposesLowestBallotValue, SkipsUndecidedSlots,
-    ShiftsValuesIntoGaps, SkipsPhase1, ServesDuringRecovery, CountsOldVotes, CountsOldPromises, ReusesBallots,
+    ShiftsValuesIntoGaps, SkipsPhase1, ServesDuringRecovery, CountsOldVotes, KeepsVotesOfEarlierBallot,
+    CountsOldPromises, ReusesBallots,
     BallotOmitsReplicaId, ForgetsPromises, ForgetsAcceptances, AcceptsBelowItsPromise, PromiseOmitsUnchosenValues,
     CommitsStaleAcceptedValue, IgnoresBallotInChosen, SendsAcceptedAsChosen, AcceptsWithoutPromising,
     CountsOwnVoteBeforeFsync, RestoresAcceptedAsChosen, ExecutesPastGaps, ExecutesRetries, ExecutesNoOps,

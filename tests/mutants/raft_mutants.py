@@ -1197,14 +1197,14 @@ class JoinsRoundInFlight(Reads):
             self.unconfirmed.append((self.unconfirmed[-1][0], command))
 
 
-UNSCORED = (CountsItsWholeLog,)
 MUTANTS: tuple[type[Mutant], ...] = (
     ReadsUncommittedLocally, JoinsRoundInFlight,
     ComparesLastTermsOnly, KeepsTruncatedEntriesOnDisk, VotesForAnyLog, ComparesLengthsOnly, VotesTwice,
     VotedForNotDurable, TermNotDurable, RequestsVotesBeforeFsync, VotesBeforeFsync, CountsOldVotes,
     CountsOldAcknowledgements, AdvancesMatchIndexOnRejection, AcceptsStaleAppendEntries, CountsOlderTerms,
     SkipsTheConsistencyCheck, TruncatesAlways, KeepsConflicts, CommitsPastLastNewEntry, AcknowledgesItsWholeLog,
-    AcknowledgesBeforeFsync, CountsOwnEntryBeforeFsync, ExecutesRetries, OmitsInitialNoop, PreVoteIncrementsTerm,
+    AcknowledgesBeforeFsync, CountsOwnEntryBeforeFsync, CountsItsWholeLog, ExecutesRetries, OmitsInitialNoop,
+    PreVoteIncrementsTerm,
     VotesDespiteActiveLeader, LeadsWithoutAMajority, LeadsWithStalledDisk, OmitsPredecessorResponses,
     CountsNewMembersOnly, CountsOldMembersOnly, CountsItselfAsMember, SkipsJointConsensus, KeepsTruncatedConfiguration,
     LeavesJointConsensusEarly, NeverLeavesJointConsensus, SnapshotOmitsConfiguration,
