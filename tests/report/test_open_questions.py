@@ -93,6 +93,8 @@ def spread_over(count, low_ms, high_ms):
     [
         (spread_over(47, 1000, 1400), spread_over(30, 1000, 1400), ["use --runs 60."]),
         (spread_over(60, 1000, 1400), spread_over(60, 1000, 1400), []),
+        ([*spread_over(97, 1000, 1400), 3000, 3000, 3000], spread_over(100, 1000, 1400), ["raise --runs."]),
+        ([*spread_over(90, 1000, 1400), *[3000] * 10], spread_over(100, 1000, 1400), []),  # the verdict names that tail
         (spread_over(10, 5000, 5050), spread_over(10, 5000, 5050), []),  # a partition's length sets every trial
         (spread_over(10, 1000, 1400), spread_over(10, 3000, 3400), []),
         (spread_over(4, 1000, 2000), spread_over(4, 1300, 2300), ["raise --runs."]),
@@ -100,6 +102,19 @@ def spread_over(count, low_ms, high_ms):
 )
 def test_a_tie_in_downtime_says_if_its_tails_were_not_compared(ours, theirs, expected):
     assert advice(open_in_downtime(decide_downtime({"a": ours, "b": theirs}, spread_ms=1000))) == expected
+
+
+def test_the_advice_on_a_tail_follows_the_trials_of_those_that_tie():
+    trials = {"a": [*spread_over(97, 1000, 1400), *[3000] * 3], "b": spread_over(100, 1000, 1400), "c": [0] * 10}
+    assert advice(open_in_downtime(decide_downtime(trials, spread_ms=1000))) == ["raise --runs."]
+
+
+@pytest.mark.parametrize(
+    ("median_ms", "share", "kind"), [(5.3, 0.93, "not ranked"), (3.3, 0.93, "tie"), (5.3, 1.0, "tie")]
+)
+def test_an_outage_under_all_protocols_makes_no_tie_of_unlike_medians(median_ms, share, kind):
+    standing = Standing(availability={"a": share, "b": share}, medians={"a": 3.2, "b": median_ms})
+    assert decide_latency(statistic("mean", (194, 200)), statistic("p99", (3660, 3670)), standing).kind == kind
 
 
 @pytest.mark.parametrize(

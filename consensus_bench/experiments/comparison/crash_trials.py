@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Final
 
@@ -47,6 +48,11 @@ def _may_usually_stall(downtimes_ms: Sequence[float]) -> bool:
     return max(low_ms, min(downtimes_ms)) == 0 < high_ms
 
 
+def _has_stall(trial: CrashTrial) -> bool:
+    """Whether a site was down, or an operation waited for most of the crash's detection."""
+    return bool(trial.downtime_ms) or trial.longest_wait_ms > (trial.detect_ms or math.inf) / 2
+
+
 class CrashTrials:
     """``runs`` are the trials that have been planned so far. Each is measured only once."""
 
@@ -82,7 +88,15 @@ class CrashTrials:
     def _undecided(self) -> set[str]:
         probed = {name: own for name, own in self._downtimes(RECOVERIES[0]).items() if len(own) >= self._first_probes}
         loaded = self._downtimes(SURVIVING_SITES)
-        return with_undecided_tails(probed) | {name for name, own in loaded.items() if _may_usually_stall(own)}
+        stalling = {name for name, own in loaded.items() if _may_usually_stall(own)}
+        return with_undecided_tails(probed) | stalling | self._untried()
+
+    def _untried(self) -> set[str]:
+        """Return the protocols under which no crash has yet stopped a shared key, which may take a site down."""
+        if not self._setup.workload.shares_keys:
+            return set()
+        loaded = [trial for trial in self.finished() if trial.metric == SURVIVING_SITES]
+        return {trial.protocol for trial in loaded} - {trial.protocol for trial in loaded if _has_stall(trial)}
 
     def _downtimes(self, metric: str) -> dict[str, list[float]]:
         times: dict[str, list[float]] = {}

@@ -11,7 +11,7 @@ from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.answers.answer import names_of, whose, with_verb, without_ranking
 from consensus_bench.report.answers.downtime import span_of
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.report.common.formatting import joined, under_each
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
 from consensus_bench.report.common.pages.page import latency_cell
@@ -38,6 +38,9 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
         return f"Not ranked{suffix}: the clients saturate {names_of(saturated)}."
     if "load" in decision.values:
         return f"Not ranked{suffix}: the loads differ."
+    if "median" in decision.values:
+        medians = under_each({name: latency_cell(ms) for name, ms in decision.values["median"].items()})
+        return f"Not ranked{suffix}: every mean includes an outage. The median is {medians}."
     if decision.kind == "not ranked":
         return without_ranking(decision, f"mean latency{suffix}", decision.values["mean"], latency_cell)
     if decision.kind == "trade-off":

@@ -29,6 +29,7 @@ def open_in_latency(manifest: Manifest, decision: Decision, where: str = "") -> 
 
 def open_in_downtime(decision: Decision, tail_flag: str = f"--runs {TRIALS_FOR_P95}") -> tuple[Note, ...]:
     """Say if the trials were too few for the medians, or for the tails of those that tie."""
-    if decision.undecided == "tail":
-        return (open_question("trials", "compare the long outages", tail_flag),)
+    if decision.undecided in ("tail", "long outages"):
+        flag = tail_flag if decision.undecided == "tail" else "--runs"
+        return (open_question("trials", "compare the long outages", flag),)
     return (open_question("trials", "rank the downtimes"),) if decision.undecided else ()

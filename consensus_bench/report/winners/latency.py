@@ -83,6 +83,8 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
     """The protocols that elect a new leader. Chance picks its site, so the same holds between two of them."""
     client_timeout_ms: float = math.inf
     """If every tail reaches it, that common wait hides the difference between the means, so they do not tie."""
+    medians: Mapping[str, float] = {}
+    """If these differ, an outage under every protocol hides the difference between the means in the same way."""
     loads: Mapping[str, float] = {}
     """The operations per second, if there are no faults and faster responses raise the load."""
     lagging: Collection[str] = ()
@@ -159,6 +161,10 @@ def decide_latency(
         timed_out: dict[str, Reason] = dict.fromkeys(rivals, "client timeout")
         return Decision(kind="not ranked", values=values, left_out={**standing.left_out, **timed_out})
 
+    if kind == "tie" and _ties_by_outage(standing, rivals):
+        values["median"] = {**standing.medians}
+        return Decision(kind="not ranked", values=values, left_out={**standing.left_out})
+
     undecided: Undecided = ""
     is_open = kind == "uncertain" or (kind == "trade-off" and not all(leaders.values()))
     if is_open and ("availability" in leaders or _lacks_seeds(statistics, standing, rivals)):
@@ -180,6 +186,13 @@ def decide_latency(
         samples=min((len(mean.by_seed[name]) for name in rivals), default=0),
         undecided=undecided,
     )
+
+
+def _ties_by_outage(standing: Standing, rivals: list[str]) -> bool:
+    """Whether all ``rivals`` have an outage, and their medians differ."""
+    medians = [standing.medians[name] for name in rivals if name in standing.medians]
+    have_outage = all(standing.availability.get(name, 1) < 1 for name in rivals)
+    return have_outage and bool(medians) and gap(min(medians), max(medians)) > SIMILAR
 
 
 def _lacks_seeds(statistics: Sequence[Latencies], standing: Standing, rivals: list[str]) -> bool:

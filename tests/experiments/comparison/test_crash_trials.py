@@ -32,11 +32,18 @@ def test_only_an_undecided_tail_gets_more_probes(long_outages, added, monkeypatc
 def test_more_trials_decide_whether_most_crashes_cause_downtime(outages, added, monkeypatch) -> None:
     """Of nine trials, the second and the eighth bound the median."""
     times = [1500] * outages + [0] * (9 - outages)
-    monkeypatch.setattr(
-        CrashTrials, "finished", lambda _: [CrashTrial("epaxos", 1, SURVIVING_SITES, ms, ms) for ms in times]
-    )
+    finished = [CrashTrial("epaxos", 1, SURVIVING_SITES, ms, 1600, detect_ms=1500) for ms in times]
+    monkeypatch.setattr(CrashTrials, "finished", lambda _: finished)
     trials = CrashTrials(prepare(make_scenario({"protocols": ["epaxos"]})), None)
     assert [metric_of(run) for run in trials.add_probes()] == [SURVIVING_SITES] * added
+
+
+@pytest.mark.parametrize(("conflict", "longest_wait_ms", "added"), [(2, 470, 4), (2, 1100, 0), (0, 470, 0)])
+def test_no_downtime_needs_a_crash_that_stops_a_shared_key(conflict, longest_wait_ms, added, monkeypatch) -> None:
+    finished = [CrashTrial("epaxos", 1, SURVIVING_SITES, 0, ms, detect_ms=1500) for ms in [20] * 8 + [longest_wait_ms]]
+    monkeypatch.setattr(CrashTrials, "finished", lambda _: finished)
+    setup = prepare(make_scenario({"protocols": ["epaxos"], "workload": {"conflict": conflict}}))
+    assert len(CrashTrials(setup, None).add_probes()) == added
 
 
 def test_three_trials_without_an_outage_decide_nothing(monkeypatch) -> None:

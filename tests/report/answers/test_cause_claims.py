@@ -138,7 +138,11 @@ def test_a_downtime_beyond_the_longest_gap_is_explained(downtime_ms, is_explaine
 
 @pytest.mark.parametrize(
     ("leader_changes", "downtimes_ms", "numbers"),
-    [([1, 0, 1], [6300, 0, 6600], ["2", "3", "6.3"]), ([1, 0, 1], [6300, 200, 6600], []), ([1, 1], [6300, 6600], [])],
+    [
+        ([1, 0, 1], [6300, 0, 6600], ["2", "3", "6.3", "6.6"]),
+        ([1, 0, 1], [6300, 200, 6600], []),
+        ([1, 1], [6300, 6600], []),
+    ],
 )
 def test_a_fault_that_hits_the_leader_only_at_times_has_no_one_downtime(leader_changes, downtimes_ms, numbers):
     trials = pd.DataFrame({"protocol": "a", "leader_changes": leader_changes, "other_sites_ms": downtimes_ms})

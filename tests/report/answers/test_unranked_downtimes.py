@@ -23,3 +23,11 @@ def test_a_trial_that_ends_in_an_outage_is_not_among_those_without_downtime():
 def test_nor_is_one_with_a_short_gap():
     trials = {"protocol": "a", "key_stall_ms": [1900, 0, 0], "other_sites_ms": [1900, 0, 490]}
     assert stall_sentences(pd.DataFrame(trials))[0].endswith("the other trials had gaps of up to 0.49 s.")
+
+
+def test_a_few_stalls_get_their_range_and_six_their_median():
+    def said(stalls_ms):
+        trials = {"protocol": "a", "key_stall_ms": [*stalls_ms, 0], "other_sites_ms": 0}
+        return stall_sentences(pd.DataFrame(trials))[0].partition(" for ")[2]
+
+    assert (said([840, 1200]), said([840, 1200, 1700] * 2)) == ("0.84 to 1.2 s.", "1.2 s.")

@@ -54,6 +54,11 @@ def test_a_tail_of_timeouts_is_counted_unless_it_sets_the_median():
     assert timeout_tails(trials([1700, 1700, 3400]), 3000) == []
 
 
+def test_a_timeout_explains_no_outage_that_ends_before_it():
+    rows = trials([700, 700, 700, 920, 920], [0, 0, 0, 190, 190])
+    assert (len(timeout_tails(rows, 900)), len(timeout_tails(rows, 3000))) == (1, 0)
+
+
 @pytest.mark.parametrize(("elect_ms", "is_later"), [(2800, True), (1700, False), (900, False)])
 def test_a_rival_that_is_ahead_only_through_the_client_timeout_gets_its_election_time(elect_ms, is_later):
     decision = decide_downtime({"a": [6200] * 9, "b": [3500] * 9}, spread_ms=1000, left_out={"a": "client timeout"})
@@ -85,7 +90,7 @@ def test_the_detection_is_the_median_of_all_trials_and_not_that_of_the_median_tr
     rows = trials([1650, 1650, 2000, 6000, 6000], detect_ms=[1100, 1200, 1450, 1200, 1200])
     stalled = pd.DataFrame({"protocol": "epaxos", "detect_ms": [1400, 1600, 2200]})
     [cause] = downtime_causes(rows, 1000, stalled=stalled)
-    assert "Raft 1.2 s" in cause and "EPaxos 1.6 s" in cause
+    assert "Raft 1.2 s" in cause and "EPaxos ~1.6 s" in cause
 
 
 def test_the_detection_has_the_same_median_as_the_downtime_and_cannot_exceed_it():

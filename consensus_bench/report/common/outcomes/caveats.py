@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.experiments.metrics.latency import NS_PER_S
-from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.experiments.runs.limits import BUSY_THINK_MS
+from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest, RecordedWorkload
 from consensus_bench.report.common.formatting import display_name, joined
 from consensus_bench.report.common.notes import Note
 from consensus_bench.report.frames import Frame, Series
@@ -22,6 +23,8 @@ OUTAGE_MS: Final = 1_000
 """A site without any response for this long has an outage."""
 FULL_AVAILABILITY: Final = 0.999
 """Reports show availability (the share of operations completed within 1 s) next to latency if it is below this."""
+_DENSE_OPS: Final = 25
+"""At this rate, about one request in 270,000 is followed by a pause of half a second."""
 TOO_SHORT: Final = "run too short"
 NOT_SATURATED: Final = "not saturated"
 COORDINATED_OMISSION: Final = Note(
@@ -97,6 +100,14 @@ def has_outage(rows: Frame) -> bool:
     Such results are heavy-tailed, so reports summarize them by the median instead of the mean.
     """
     return "unavailable_ms" in rows or ("silence_ms" in rows and bool((rows["silence_ms"] >= OUTAGE_MS).any()))
+
+
+def has_sparse_requests(workload: RecordedWorkload, site_rows: Frame) -> bool:
+    """Whether a gap in all responses may be a mere pause in the requests, while one site waits for its replica."""
+    if not workload.rate and workload.keys != "trace" and workload.think_ms <= BUSY_THINK_MS:
+        return False
+    ops = site_rows.reindex(columns=["site", "throughput_ops"]).groupby("site")["throughput_ops"].max()
+    return len(ops) > 1 and bool(ops.sum() - ops.max() < _DENSE_OPS)
 
 
 def failover_best_case(manifest: Manifest) -> list[str]:

@@ -39,9 +39,9 @@ def _row(limit: LimitVerdict, cities: Mapping[str, str]) -> list[str]:
 
 
 def _rounded(value: float, limit: float) -> float:
-    """Round to three digits, or to as many more as keep the value on its side of the limit."""
+    """Round to three digits or a whole number, or to as many more digits as keep the value on its side of the limit."""
     for digits in range(3, 9):
-        shown = float(f"{value:.{digits}g}")
+        shown = round(value, 0) if abs(value) >= 10**digits else float(f"{value:.{digits}g}")
         if (shown < limit, shown > limit) == (value < limit, value > limit):
             return shown
     return value

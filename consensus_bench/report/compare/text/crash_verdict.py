@@ -5,8 +5,14 @@ from __future__ import annotations
 import math
 
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES
+from consensus_bench.experiments.failover.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.report.answers.answer import Answer, names_of
-from consensus_bench.report.answers.downtime import ON_THE_HOT_KEY, downtime_clauses, downtime_verdict
+from consensus_bench.report.answers.downtime import (
+    LONGER_ON_THE_HOT_KEY,
+    ON_THE_HOT_KEY,
+    downtime_clauses,
+    downtime_verdict,
+)
 from consensus_bench.report.common.outcomes.impact import outage_text
 from consensus_bench.report.common.setup.groups import has_several_groups
 from consensus_bench.report.compare.samples.recovery import (
@@ -49,13 +55,22 @@ def crash_answers(run: ComparisonFolder) -> list[Answer]:
         clauses = downtime_clauses(decision, exception="in some trials")
         text = f"After {event} under this workload, {'; '.join(clauses) or 'no protocol can be ranked'}."
     else:
-        exception = ON_THE_HOT_KEY if scorecard_column(run, _CONTENDED)[serving].max() > 0 else ""
-        if keeps_workload(run) and any(any(trial_downtimes(run, surviving)[name]) for name in serving):
-            exception = "in some trials"
+        exception = _exception(run, serving, decision.winners)
         text = downtime_verdict(
             decision, event, exception=exception, is_wait=is_wait, only_writes=times_only_writes(run)
         )
     return [Answer("failover", decision, text, exceptions=tuple(_silence(run, name) for name in silenced))]
+
+
+def _exception(run: ComparisonFolder, serving: list[str], winners: tuple[str, ...]) -> str:
+    """Say when the protocols that are usually ``serving`` stall or, without any, where the ``winners`` stall longer."""
+    hot_key_ms = scorecard_column(run, _CONTENDED)
+    if not serving:
+        excess_ms = hot_key_ms[[*winners]].min() - hot_key_ms.drop([*winners]).max()
+        return LONGER_ON_THE_HOT_KEY if excess_ms >= MIN_EXTRA_GAP_MS else ""
+    if keeps_workload(run) and any(any(trial_downtimes(run, surviving_column(run))[name]) for name in serving):
+        return "in some trials"
+    return ON_THE_HOT_KEY if hot_key_ms[serving].max() > 0 else ""
 
 
 def _silence(run: ComparisonFolder, protocol: str) -> str:

@@ -69,6 +69,20 @@ def test_the_largest_parts_of_the_gap_are_named(run, loser, words, numbers):
     assert re.findall(r"\d+", text) == numbers
 
 
+def test_the_named_losses_less_the_savings_cover_the_gap(run):
+    [text] = explained(run, split("a", 100), split("b", 71, conflicts=13, other=34))
+    assert re.findall(r"\d+", text) == ["34", "13", "33", "29"]
+
+
+@pytest.mark.parametrize(("write_ms", "is_of_reads"), [(100, True), (101, True), (90, False), (110, False)])
+def test_a_loss_is_that_of_the_reads_only_if_the_writes_neither_gain_nor_lose(run, write_ms, is_of_reads):
+    ours = {"all": 100, "read": 100, "write": 100}
+    theirs = {"all": (130 + write_ms) / 2, "read": 130, "write": write_ms}
+    splits = [split(name, ms[kind], operations=kind) for kind in ours for name, ms in (("a", ours), ("b", theirs))]
+    [text] = explained(run, *splits, measured={"b": theirs["all"]})
+    assert ("reads'" in text) == is_of_reads
+
+
 @pytest.mark.parametrize("winner", [split("a", 100, other=12), split("a", 100, 12)])
 def test_a_saved_trip_less_the_winners_costs_is_its_lead(run, winner):
     [text] = explained(run, winner, split("b", 130, detour_ms=50))

@@ -80,6 +80,18 @@ def test_a_protocol_that_stalls_under_the_workload_does_not_keep_serving(own, me
     assert ("serves through a leader crash" in answer.text) == (not answer.exceptions) == keeps_serving
 
 
+@pytest.mark.parametrize(("hot_key_ms", "is_qualified"), [(9000, True), (600, False)])
+def test_the_shortest_downtime_does_not_hide_a_longer_stall_of_the_hot_key(hot_key_ms, is_qualified, tmp_path):
+    loaded = {"raft": [1200, 1250, 1300, 1350, 1400] * 2, "epaxos": [0] * 4 + [100, 200, 300, 400, 500, 600, 700] * 2}
+    trials = FINISHED | {(name, SURVIVING_SITES): times for name, times in loaded.items()}
+    trials |= {("raft", RECOVERIES[2]): [1300] * 9, ("epaxos", RECOVERIES[2]): [hot_key_ms] * 9}
+    run = compared(tmp_path, trials, crash={"keeps_workload": True})
+    with remembering():
+        [answer] = crash_answers(run)
+    assert (answer.decision.winners, "hot key" in answer.text) == (("epaxos",), is_qualified)
+    assert rows_on(run, "failover")["failover_surviving_sites_p95_ms"].pair[1]["epaxos"].endswith("14 of 18 down")
+
+
 @pytest.mark.parametrize(("outages", "median_ms", "winners"), [(0, 0, ("epaxos",)), (1, 0, ("epaxos",)), (8, 1300, ())])
 def test_the_row_and_the_verdict_come_from_the_trials_with_the_workload(outages, median_ms, winners, tmp_path):
     loaded = {"raft": [1200, 1250, 1300, 1350, 1400] * 2, "epaxos": [1300] * outages + [0] * (9 - outages)}

@@ -1,0 +1,47 @@
+"""A pause between sparse requests is no outage of all clients."""
+
+import pandas as pd
+import pytest
+
+import consensus_bench
+from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
+from consensus_bench.report.common.outcomes.caveats import has_sparse_requests
+from consensus_bench.report.compare.text.conclusions import answers
+from consensus_bench.report.compare.text.rows import printed_rows, score_rows
+from consensus_bench.report.study.values import StudyValues
+
+CRASH = {"sites": ["Virginia", "Ohio", "Oregon"], "fault": "crash:leader@6+3", "jobs": 1}
+
+
+@pytest.mark.parametrize(
+    ("workload", "site_ops", "expected"),
+    [
+        ({"rate": 36}, [12, 12, 12], True),
+        ({"rate": 39}, [13, 13, 13], False),
+        ({"rate": 1000}, [990, 5, 5], True),
+        ({"rate": 5}, [5], False),
+        ({"keys": "trace"}, [2, 2, 2], True),
+        ({"clients": 1}, [2, 2, 2], False),
+        ({"clients": 1, "think_ms": 500}, [2, 2, 2], True),
+    ],
+)
+def test_the_sites_beside_the_busiest_must_send_often(workload, site_ops, expected):
+    rows = pd.DataFrame({"site": range(len(site_ops)), "throughput_ops": site_ops})
+    assert has_sparse_requests(RecordedWorkload(**workload), rows) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("rate", "is_printed"), [(5, False), (60, True)])
+def test_a_comparison_gives_the_gap_at_all_sites_only_if_it_is_an_outage(tmp_path, rate, is_printed):
+    consensus_bench.compare(rate=rate, protocols=["raft", "epaxos"], no_sweeps=True, out=tmp_path, **CRASH)
+    run = consensus_bench.load(tmp_path)
+    keys = {row.key for row in printed_rows(score_rows(run))}
+    assert ("silence_ms" in keys, "site_silence_ms" in keys) == (is_printed, True)
+    assert any("no client" in cause for cause in answers(run)[0].causes) == is_printed
+    assert (run.scores.loc["epaxos", "silence_ms"] < 500) == is_printed
+
+
+@pytest.mark.slow
+def test_a_study_gives_that_gap_only_in_its_busy_rows(tmp_path):
+    consensus_bench.study(vary={"rate": [5, 60]}, protocols=["raft"], runs=1, out=tmp_path, **CRASH)
+    assert [bool(gaps) for gaps in StudyValues(tmp_path).gaps_ms.values()] == [False, True]
