@@ -64,8 +64,13 @@ def _by_batching(given: Search) -> list[Search]:
 
 def _with_thrifty(search: Search) -> list[Search]:
     """Return the counterpart of ``search`` with thrifty quorums, if it has one that differs."""
+    scenario = search.setup.scenario
+    if search.variant == "forwarded" and scenario.route == "direct" and scenario.method >= 3:
+        tuned = _routed(search, "tuned", "nearest")  # the leader's own responses would limit it
+        return as_variant(tuned, "tuned", thrifty=True) or [tuned]
+
     has_forwarded = search.variant == "batched" and not search.entry.protocol.counts_replies
-    if search.setup.scenario.method == 1 or has_forwarded or search.option("thrifty", False):
+    if scenario.method == 1 or has_forwarded or search.option("thrifty", False):
         return []
     return as_variant(search, "thrifty" if search.variant == "unbatched" else "tuned", thrifty=True)
 
@@ -77,18 +82,20 @@ def _by_route(batched: Search) -> list[Search]:
     if scenario.method == 1 or batched.entry.protocol.counts_replies:
         return [batched]
 
-    def routed(variant: Variant, route: Route) -> Search:
-        if route == scenario.route:
-            return replace(batched, variant=variant)
-        rerouted = replace(setup, scenario=replace(scenario, route=route))
-        return replace(batched, setup=rerouted, variant=variant, loads=(), as_configured=False)
-
-    forwarded = routed("forwarded", "nearest" if scenario.route == "leader" else scenario.route)
+    forwarded = _routed(batched, "forwarded", "nearest" if scenario.route == "leader" else scenario.route)
     if setup.has_several_groups(batched.entry) and not (batched.as_configured or batched.option("batch_ms", 0)):
         # A machine with spare CPU would send small batches to the busiest one, which follows its groups.
         delay_ms = _GROUP_BATCH_HEARTBEATS * batched.option("heartbeat_ms", 0)
         forwarded = next(iter(as_variant(forwarded, "forwarded", batch_ms=delay_ms)), forwarded)
-    return [routed("batched", "leader"), forwarded]
+    return [_routed(batched, "batched", "leader"), forwarded]
+
+
+def _routed(search: Search, variant: Variant, route: Route) -> Search:
+    scenario = search.setup.scenario
+    if route == scenario.route:
+        return replace(search, variant=variant)
+    rerouted = replace(search.setup, scenario=replace(scenario, route=route))
+    return replace(search, setup=rerouted, variant=variant, loads=(), as_configured=False)
 
 
 def tasks(runs: list[Run], searches: list[Search]) -> list[Run | Search]:

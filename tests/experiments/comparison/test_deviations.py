@@ -84,7 +84,7 @@ REPORTED = {
     "nemesis": ({"nemesis": "safe"}, {"nemesis": OTHERS}),
     "processes": ({"processes": [f"{__file__}:idle"]}, {"processes": OTHERS}),
     "route": ({"route": "leader"}, {"route": {*PROBES, "forwarded", "tuned"}}),
-    "route, direct": ({"route": "direct"}, {"route": {"batched"}}),
+    "route, direct": ({"route": "direct"}, {"route": {"batched", "tuned"}}),
     "batch size": (options(batch_size=20), {"options.batch_size": {"unbatched", "thrifty"}}),
     "thrifty": (options(thrifty=False), {"options.thrifty": {"thrifty", "tuned"}}),
     "workload.rate": (workload(rate=50), {"load": {CRASHED, "conflict", "published"}}),
