@@ -10,7 +10,7 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.open_questions import open_in_downtime, open_in_latency
 from consensus_bench.report.answers.saturation import RESOURCE_NAMES, full_resources
 from consensus_bench.report.winners.downtime import decide_downtime
-from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
+from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency, tail_name
 
 
 def statistic(name, values, spread=0.0):
@@ -110,11 +110,12 @@ def test_the_advice_on_a_tail_follows_the_trials_of_those_that_tie():
 
 
 @pytest.mark.parametrize(
-    ("median_ms", "share", "kind"), [(5.3, 0.93, "not ranked"), (3.3, 0.93, "tie"), (5.3, 1.0, "tie")]
+    ("median_ms", "share", "kind"), [(5.3, 0.93, "not ranked"), (3.3, 0.93, "tie"), (5.3, 0.9999, "tie")]
 )
 def test_an_outage_under_all_protocols_makes_no_tie_of_unlike_medians(median_ms, share, kind):
     standing = Standing(availability={"a": share, "b": share}, medians={"a": 3.2, "b": median_ms})
     assert decide_latency(statistic("mean", (194, 200)), statistic("p99", (3660, 3670)), standing).kind == kind
+    assert tail_name(decide_latency(statistic("mean", (194, 200)), None, standing)) == ""
 
 
 @pytest.mark.parametrize(

@@ -45,3 +45,15 @@ def test_a_comparison_gives_the_gap_at_all_sites_only_if_it_is_an_outage(tmp_pat
 def test_a_study_gives_that_gap_only_in_its_busy_rows(tmp_path):
     consensus_bench.study(vary={"rate": [5, 60]}, protocols=["raft"], runs=1, out=tmp_path, **CRASH)
     assert [bool(gaps) for gaps in StudyValues(tmp_path).gaps_ms.values()] == [False, True]
+
+
+@pytest.mark.slow
+def test_both_commands_explain_a_tie_that_only_an_outage_causes(tmp_path):
+    crash = {"sites": ["Tokyo:3"], "fault": "crash:follower@4+4", "protocols": ["raft", "epaxos"], "jobs": 1}
+    compared = consensus_bench.compare(rate=2, no_sweeps=True, out=tmp_path / "compare", **crash)
+    [answer] = answers(consensus_bench.load(tmp_path / "compare"))
+    assert answer.decision.kind == "not ranked" and "outage" in answer.text
+    assert "median_ms" not in " ".join(compared.scores.columns)
+
+    studied = consensus_bench.study(vary={"rate": [2]}, out=tmp_path / "study", **crash)
+    assert sum("medians differ" in note for note in studied.notes) == 1

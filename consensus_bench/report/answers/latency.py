@@ -16,7 +16,7 @@ from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
 from consensus_bench.report.common.pages.page import latency_cell
 from consensus_bench.report.winners.decision import TIE, Decision, gap
-from consensus_bench.report.winners.latency import SIMILAR, deciding_statistic, tail_name
+from consensus_bench.report.winners.latency import SIMILAR, deciding_statistic, tail_name, ties_only_by_outage
 
 _SAME_LEAD: Final = 0.02
 """One margin stands for the leads over several losers if they differ by no more than this."""
@@ -38,7 +38,7 @@ def latency_verdict(decision: Decision, where: str = "") -> str:
         return f"Not ranked{suffix}: the clients saturate {names_of(saturated)}."
     if "load" in decision.values:
         return f"Not ranked{suffix}: the loads differ."
-    if "median" in decision.values:
+    if ties_only_by_outage(decision):
         medians = under_each({name: latency_cell(ms) for name, ms in decision.values["median"].items()})
         return f"Not ranked{suffix}: every mean includes an outage. The median is {medians}."
     if decision.kind == "not ranked":

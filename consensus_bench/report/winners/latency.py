@@ -161,7 +161,7 @@ def decide_latency(
         timed_out: dict[str, Reason] = dict.fromkeys(rivals, "client timeout")
         return Decision(kind="not ranked", values=values, left_out={**standing.left_out, **timed_out})
 
-    if kind == "tie" and _ties_by_outage(standing, rivals):
+    if kind == "tie" and _outage_hides_medians(standing, rivals):
         values["median"] = {**standing.medians}
         return Decision(kind="not ranked", values=values, left_out={**standing.left_out})
 
@@ -188,10 +188,10 @@ def decide_latency(
     )
 
 
-def _ties_by_outage(standing: Standing, rivals: list[str]) -> bool:
+def _outage_hides_medians(standing: Standing, rivals: list[str]) -> bool:
     """Whether all ``rivals`` have an outage, and their medians differ."""
     medians = [standing.medians[name] for name in rivals if name in standing.medians]
-    have_outage = all(standing.availability.get(name, 1) < 1 for name in rivals)
+    have_outage = all(standing.availability.get(name, 1) < 1 - MAX_AVAILABILITY_GAP for name in rivals)
     return have_outage and bool(medians) and gap(min(medians), max(medians)) > SIMILAR
 
 
@@ -371,9 +371,14 @@ def tail_for(count: float) -> str:
     return "p99" if count >= MIN_SAMPLES["p99_ms"] else "p90" if count >= 100 else ""
 
 
+def ties_only_by_outage(decision: Decision) -> bool:
+    """Whether a decision on latency withholds a tie, because all protocols have an outage and their medians differ."""
+    return decision.values.keys() >= {"mean", "median"}
+
+
 def tail_name(decision: Decision) -> str:
     """Return the percentile that a decision on latency considered, or ""."""
-    return next((name for name in decision.values if name not in ("mean", "availability", "load")), "")
+    return next((name for name in decision.values if name not in ("mean", "availability", "load", "median")), "")
 
 
 def deciding_statistic(decision: Decision) -> str:
