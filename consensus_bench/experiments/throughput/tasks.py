@@ -63,7 +63,7 @@ def _by_batching(given: Search) -> list[Search]:
 
 
 def _with_thrifty(search: Search) -> list[Search]:
-    """Return the counterpart of ``search`` with thrifty quorums, if it has one that differs."""
+    """Return the counterpart of ``search`` with thrifty quorums and, if batched, the best route, if that differs."""
     scenario = search.setup.scenario
     if search.variant == "forwarded" and scenario.route == "direct" and scenario.method >= 3:
         tuned = _routed(search, "tuned", "nearest")  # the leader's own responses would limit it
