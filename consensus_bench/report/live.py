@@ -16,7 +16,8 @@ from consensus_bench.report.common.pages.live_notes import busy_warning as busy_
 from consensus_bench.report.common.pages.live_notes import live_notes
 from consensus_bench.report.common.pages.page import MISSING, Section, Table, number
 
-_QUANTITIES: Final = {"detect": "time to detect", "elect": "time to first commit", "unavailable": "downtime"}
+_QUANTITIES: Final = {"detect": "time to detect", "elect": "time to first commit", "unavailable": "longest gap"}
+"""The response to a retry can end a gap in the middle of an outage, so the longest gap is not the downtime."""
 
 
 def live_sections(folder: Path, manifest: AnyManifest) -> list[Section]:
@@ -77,6 +78,6 @@ def _table(fault: str, rows: list[dict[str, str]], places: Places) -> Table:
     interval = " (95 % confidence interval)" if any(row["measured_low_ms"] for row in rows) else ""
     caption = f"{fault}: median over trials{interval}, ms." if fault else "Median response time, ms."
     if ",every=" in fault:
-        caption += " Downtime is the longest outage of a trial; the other times count from its first fault."
+        caption += " The gap is the longest of a trial; the other times count from its first fault."
     columns = ["protocol", "metric" if fault else "site", "simulated", "measured", "deviation"]
     return Table(caption, columns, cells, texts=2, grouped=True)

@@ -72,6 +72,8 @@ def test_downtime_under_a_leader_fault(library, tmp_path, fault):
         client_timeout=1000, warmup=0.5, at=1, duration=6, runs=30, jobs=1, out=tmp_path,
     )  # fmt: skip
     assert result.ok
-    rows = pd.read_csv(tmp_path / "summary.csv").query("site == 'ALL' and metric == 'unavailable'")
-    downtime = rows.set_index("protocol")["median_ms"]
-    assert downtime[MODEL] == pytest.approx(downtime[LIBRARY], rel=0.15)
+    rows = pd.read_csv(tmp_path / "failover.csv").query("site == 'ALL'")
+    medians = rows.groupby("protocol")[["downtime_ms", "elect_ms"]].median()
+    assert dict(medians.loc[MODEL]) == pytest.approx(dict(medians.loc[LIBRARY]), rel=0.15)
+    # All sites are down until the new leader's first commit, even if a replica repeats a result meanwhile.
+    assert dict(medians["downtime_ms"]) == pytest.approx(dict(medians["elect_ms"]), rel=0.1)

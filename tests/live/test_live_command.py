@@ -236,6 +236,18 @@ def test_failover_median_has_a_confidence_interval_if_it_is_finite(times, expect
     assert (median_text(row, "simulated"), median_text(row, "measured")) == ("450 (450 to 450)", expected)
 
 
+def test_a_gap_that_a_retry_ended_is_not_shown_as_downtime(tmp_path):
+    key, names = ("etcd", "partition:leader|replicas", "ALL"), ("protocol", "fault", "site")
+    for side, gap_ms in (("simulated", 964), ("measured", 1586)):
+        (folder := tmp_path / side).mkdir()
+        rows = [(*key, "ALL", "unavailable", gap_ms)]
+        write_csv(folder / "summary.csv", (*names, "seed", "metric", "median_ms"), rows)
+    write_csv(tmp_path / "deviation.csv", COLUMNS, deviations(tmp_path / "simulated", tmp_path / "measured"))
+
+    (section,) = live_sections(tmp_path, {"live": {"load": {}}})
+    assert section.tables[0].rows == [["etcd", "longest gap, all sites", "964", "1,586", "-39.2%"]]
+
+
 def test_fit_ignores_rare_fsync_stalls():
     rng = random.Random(1)
     fsyncs = (*(round(2e6 * rng.lognormvariate(0, 0.3)) for _ in range(2000)), 10**10)

@@ -112,7 +112,7 @@ def _measure(rules: Sequence[Rule], sites: Sequence[str]) -> Iterator[tuple[Any,
 def _downtime(trials: int) -> Iterator[tuple[str, str, str]]:
     options = {"off": {"pre_vote": False, "check_quorum": False}}
     with failover(protocols=["on=raft", "off=raft"], options=options, seeds=trials, at=2.0, duration=9.0) as run:
-        for label, ms in run.failover.query("site == 'ALL'").groupby("protocol", sort=False)["unavailable_ms"]:
+        for label, ms in run.failover.query("site == 'ALL'").groupby("protocol", sort=False)["downtime_ms"]:
             yield label, f"{statistics.median_low(ms):,.0f}", f"{ms.max():,.0f}"
 
 
