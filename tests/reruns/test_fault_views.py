@@ -181,6 +181,21 @@ def test_a_rerun_starts_its_clients_as_its_release_did(release, in_lockstep) -> 
     assert [client.sequence for client in world.population.clients] == [int(in_lockstep)] * 5
 
 
+@pytest.mark.slow
+def test_a_repeated_result_does_not_end_the_downtime_of_a_scene(tmp_path) -> None:
+    sites = ["us-east-1", "us-west-2", "eu-west-1"]
+    settings = {"protocols": ["raft-etcd"], "sites": sites, "workload": {"rate": 10}, "client_timeout_ms": 1000}
+    folder = failover(tmp_path, ["partition:leader|replicas"], **settings, seeds=[3])
+    rows = pd.read_csv(folder / "failover.csv").query("site != 'ALL' and lost_replica == 0")
+    worst = rows.loc[rows["downtime_ms"].idxmax()]
+    assert worst["unavailable_ms"] < worst["elect_ms"] < worst["downtime_ms"]
+
+    [panel] = view(folder).scenes[0].panels
+    assert panel.result == f"Downtime {worst['downtime_ms']:,.0f} ms"
+    [elected] = (step.t for step in panel.steps if step.mark == "elected")
+    assert elected == pytest.approx(worst["last_leader_ms"], abs=0.1)
+
+
 REFERENCE = TESTS.parent / "results/reference"
 
 
