@@ -47,8 +47,8 @@ _TITLES: Final = {
     "latency-aws": "Latency, five AWS regions, one client per site",
     "latency-gcp": "Latency, five Google Cloud regions, one client per site",
     "latency-loaded": "Latency, three AWS regions, ten clients per site",
-    "downtime-aws": "etcd's downtime, three AWS regions",
-    "downtime-gcp": "etcd's downtime, five Google Cloud regions",
+    "downtime-aws": "etcd's longest gap, three AWS regions",
+    "downtime-gcp": "etcd's longest gap, five Google Cloud regions",
 }
 
 
