@@ -45,6 +45,7 @@ def test_the_trial_with_the_median_downtime_leads_from_the_fault_through_the_ele
     assert panel.result == f"Downtime {gaps.median():,.0f} ms"
     assert [step.tag for step in panel.steps if step.t == 0] == [tag]
     assert "RequestVote" in [leg.text for leg in panel.path]
+    assert "retries" not in panel.summary
     assert all(a.t1 == b.t0 for a, b in pairwise(panel.path))
 
 
@@ -194,6 +195,7 @@ def test_a_repeated_result_does_not_end_the_downtime_of_a_scene(tmp_path) -> Non
     assert panel.result == f"Downtime {worst['downtime_ms']:,.0f} ms"
     [elected] = (step.t for step in panel.steps if step.mark == "elected")
     assert elected == pytest.approx(worst["last_leader_ms"], abs=0.1)
+    assert "retries" in panel.summary
 
 
 REFERENCE = TESTS.parent / "results/reference"
