@@ -6,12 +6,14 @@ import runpy
 import tomllib
 from pathlib import Path
 from textwrap import dedent
+from typing import get_type_hints
 
 import pytest
 from blank_figures import skip_reports
 from click.testing import CliRunner
 
 import consensus_bench
+from consensus_bench.api.settings import CommonSettings
 from consensus_bench.cli import group
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -91,6 +93,12 @@ def test_the_example_limits_pass(command, tmp_path, monkeypatch):
     assert CliRunner().invoke(group, arguments).exit_code == 0
     limits = json.loads((tmp_path / "manifest.json").read_bytes())["limits"]
     assert [each["verdict"] for each in limits] == ["passed"]
+
+
+def test_a_workloads_keyword_has_the_type_of_its_values():
+    expected = {"private_keys": int, "checker_swaps": bool, "think_ms": float, "keys": str, "preset": str}
+    hints = get_type_hints(CommonSettings)
+    assert {key: hints[key] for key in expected} == expected
 
 
 def test_the_keyword_types_are_current():
