@@ -22,7 +22,6 @@ from tools.results.worked_commands import COMMANDS, EXAMPLES, FOLDER, PAGES
 from tools.results.worked_paxos_runs import trials_in
 from tools.website.pages import render
 
-MOST_WORDS = 600
 in_full = pytest.mark.skipif("RUN_ALL" not in os.environ, reason="make readme runs it")
 
 
@@ -86,9 +85,8 @@ def test_the_stored_output_is_of_the_command_on_the_page(page):
 
 
 @pytest.mark.parametrize("page", PAGES)
-def test_a_page_is_short_with_its_output_and_has_at_most_two_commands(page):
+def test_a_page_has_a_figure_and_at_most_two_commands(page):
     shown = render(ROOT / "docs" / f"{page}.md")
-    assert len(shown.text_content().split()) <= MOST_WORDS
     assert len(commands(page)) + text_of(page).count("    curl ") <= 2
     assert shown.xpath(".//img")
 

@@ -88,19 +88,19 @@ def _leaderless() -> dict[str, str]:
 
     curve = (
         f"On a key with {_first_rate_behind('mean_ms'):g} writes per second, EPaxos' mean exceeds Raft's. Its p99 "
-        f"exceeds Raft's from {_first_rate_behind('p99_ms'):g} per second. EPaxos wins the example because few "
-        "operations touch the hot key."
+        f"exceeds Raft's at a rate of only {_first_rate_behind('p99_ms'):g} per second. EPaxos wins the example "
+        "because few operations touch the hot key."
     )
     decision = (
         "**Here EPaxos is worth it, if the replicas must stay at these sites.** An operation takes "
         f"{_means(rows['execute'])} on average."
     )
     changes = [
-        item(f"**Optimal placement.** They then tie ({_means(rows['best_sites'])}), so Raft is enough."),
+        item(f"**Optimal placement.** The protocols then tie ({_means(rows['best_sites'])}), so Raft is enough."),
         item("**A busy key.** Raft wins with 25 % on the hot key."),
         item("**90 % reads.** Raft [then](findings.md) has the lower mean, and EPaxos still the lower p99."),
-        item("**No leases.** Raft's fast reads need bounded clock drift; otherwise add `--set raft.reads=index`."),
-        item("**Users near one site.** A leader there spares them the detour."),
+        item("**No leases.** If you cannot bound clock drift, Raft needs slower reads: `--set raft.reads=index`."),
+        item("**Users near one site.** A leader there is as close to them as any EPaxos replica."),
     ]
     return {"curve": paragraph(curve), "decision": paragraph(decision), "changes": "\n".join(changes)}
 

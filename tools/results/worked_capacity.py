@@ -36,15 +36,16 @@ def texts() -> dict[str, str]:
             f"overloaded in {impatient.count('backlogged')} of {len(impatient)} trials."
         ),
         item(
-            f"**Large values.** With 16 KB, the regions take only {large_ops:,.0f} writes/s without the leader, and "
-            "never catch up. The remaining link is the longest, and carries one "
-            "[TCP window](scenarios.md#profiles) per round trip. The zones still suffice."
+            f"**Large values.** With 16 KB, the cluster across regions takes only {large_ops:,.0f} writes/s once its "
+            "leader has crashed, and never catches up. The link between the other two members is the longest, and "
+            "carries only one "
+            "[TCP window](scenarios.md#profiles) per round trip. Three zones of one region still suffice."
         ),
         item(
             "**A longer election timeout** builds a larger backlog. If yours is 5,000 ms, add "
             "`--election-timeout 5000,10000` to `failover`, and use `--duration 90`."
         ),
-        item("**Another member down.** Add it to the faults, as in `;crash:Oregon@0`."),
+        item("**Another member down.** To crash Oregon instead, append `;crash:Oregon@0` to the list after `fault=`."),
     ]
     settings = (EXAMPLES / "etcd.toml").read_text(encoding="utf-8")
     return {"scenario": f"```toml\n{settings}```", "decision": paragraph(decision), "changes": "\n".join(changes)}
