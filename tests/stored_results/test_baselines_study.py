@@ -14,12 +14,10 @@ from tools.results.pages import RESULTS
 FOLDER = RESULTS / "baselines"
 
 
-def test_the_pages_match_the_csv_file(tmp_path):
-    manual = shutil.copyfile(baselines.MANUAL, tmp_path / "atlas.md")
+def test_the_page_matches_the_csv_file(tmp_path):
     for table in FOLDER.glob("*.csv"):
         shutil.copy(table, tmp_path)
-    baselines.render(tmp_path, manual)
-    assert manual.read_bytes() == baselines.MANUAL.read_bytes()
+    baselines.render(tmp_path)
     page = versions.stamped(
         "results/baselines/baselines.md", (tmp_path / "baselines.md").read_text("utf-8"), versions.read()
     )

@@ -79,6 +79,12 @@ def test_make_soak_repeats_the_committed_runs(protocol, runs):
     assert (int(summary["runs"]), int(summary["violations"])) == (runs, 0)
 
 
+def test_a_soaks_page_counts_the_schedules_of_its_data(tmp_path: Path) -> None:
+    (tmp_path / "summary.csv").write_text("statistic,value\nprotocol,raft\nruns,4\nschedules,28\n")
+    soak.render(tmp_path)
+    assert re.findall(r"(\w+) \*schedules", (tmp_path / "summary.md").read_text(encoding="utf-8")) == ["7"]
+
+
 def test_replace_block_keeps_the_surrounding_text(tmp_path: Path) -> None:
     page = tmp_path / "page.md"
     page.write_text("a<!-- begin x -->old<!-- end x -->b")
@@ -296,8 +302,20 @@ def test_the_documented_maximum_for_large_values_is_that_of_the_model() -> None:
     assert int(row[3].replace(",", "")) == pytest.approx(found.ops, rel=ESTIMATE_ERROR), "the bisection"
 
 
+@pytest.mark.parametrize(("real_share", "status"), [(0.84, 1), (0.86, 0), (1.14, 0), (1.16, 1)])
+def test_an_estimate_fails_only_beyond_the_stated_error(real_share, status, tmp_path, monkeypatch) -> None:
+    def offer(_setup, search, ops):
+        return sustained._Outcome(ops <= real_share * round(search["max_throughput_ops"], -3), ops, 1.0)
+
+    monkeypatch.setattr(sustained, "offer", offer)
+    monkeypatch.setattr(sustained, "PAGE", Path(shutil.copy(sustained.PAGE, tmp_path)))
+    monkeypatch.setattr("sys.argv", ["sustained"])
+    assert sustained.main() == status
+    assert rows_of(sustained.PAGE)[-1][0].startswith("yes") == (real_share > 0.9), "thrifty EPaxos"
+
+
 def test_no_served_rate_exceeds_its_estimate_by_more_than_the_stated_error() -> None:
-    rows = [row for row in rows_of(sustained.PAGE) if row[-1].startswith(("yes:", "no:"))]
+    rows = [row for row in rows_of(sustained.PAGE) if len(row) > 1 and row[-1].startswith(("yes:", "no:"))]
     searches = pd.read_csv(RESULTS / "reference/capacity.csv")
     estimates = {(display_name(each.protocol), each.variant): each.max_throughput_ops for each in searches.itertuples()}
     assert len(rows) == searches.loc[searches["batch_size"] > 1, "max_throughput_ops"].nunique()
@@ -338,6 +356,12 @@ def test_the_sensitivity_data_has_the_p99_and_the_median_of_too_few_trials() -> 
     assert list(rows["p99_ms"]) == [f"{ms:.0f}" for ms in pooled["sites_p99_ms"]]
     assert list(rows.set_index("protocol").loc["epaxos", ["downtime_p50_s", "downtime_p95_s"]]) == ["0.6", ""]
     assert list(rows) == list(pd.read_csv(sensitivity.DATA))
+
+
+def test_only_a_stated_condition_changes_a_verdict() -> None:
+    data = pd.read_csv(sensitivity.DATA, index_col="setting").loc[list(sensitivity._CHANGES)]
+    verdicts = data.filter(regex="protocol|verdict|outages").drop_duplicates()
+    assert list(verdicts["protocol"]) == ["multi-paxos", "raft", "epaxos"]
 
 
 def test_the_sensitivity_table_matches_its_csv_file(tmp_path: Path) -> None:

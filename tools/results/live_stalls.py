@@ -25,7 +25,7 @@ def flags(timeout_ms: int) -> tuple[str, ...]:
     """Return the lines of flags for one election timeout."""
     faults = [f"--fault stalling-disk:leader@{_AT_S}+{stall * timeout_ms / 1000:g}" for stall in _STALLS]
     return (
-        "--protocols etcd --sites us-east-1:3 --rate 7 --client-timeout 1000 --runs 20 --jobs 3",
+        "--protocols etcd --topology aws-2025 --sites us-east-1:3 --rate 7 --client-timeout 1000 --runs 20 --jobs 3",
         f"--election-timeout {timeout_ms},{2 * timeout_ms} --heartbeat {timeout_ms // 10} --warmup 0.25 --at {_AT_S} "
         f"--duration {_AT_S + 4 * timeout_ms / 1000 + 0.5:g}",
         " ".join(faults[:3]),

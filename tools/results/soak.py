@@ -24,8 +24,9 @@ PAGE: Final = """# Soak of {protocol}
 ([data](summary.csv)). After the faults end, every operation must complete and all live replicas must converge.
 Downtime during the faults is not measured.
 
-Each run simulates a random scenario and then ten *schedules*, which order messages, timeouts and crashes arbitrarily.
-It adds a *liveness scenario*, such as a permanent partial partition, if the seed's kind applies to the protocol.
+Each run simulates a random scenario and then {schedules:.0f} *schedules*, which order messages, timeouts and crashes
+arbitrarily. It adds a *liveness scenario*, such as a permanent partial partition, if the seed's kind applies to the
+protocol.
 
 {totals}
 
@@ -47,7 +48,10 @@ def render(folder: Path) -> None:
         else:
             totals.append((statistic_label(name).capitalize(), f"{float(value):,.0f}"))
     tables = {"totals": table(["Statistic", "Value"], totals), "faults": table(["Fault", "Injections"], faults)}
-    (folder / "summary.md").write_text(PAGE.format(protocol=protocol, runs=summary["runs"], **tables), encoding="utf-8")
+
+    runs = int(summary["runs"])
+    page = PAGE.format(protocol=protocol, runs=runs, schedules=int(summary["schedules"]) / runs, **tables)
+    (folder / "summary.md").write_text(page, encoding="utf-8")
 
 
 def main() -> int:

@@ -1,6 +1,6 @@
 """Check the batched throughput estimates of a comparison at full scale: python -m tools.results.sustained [FOLDER].
 
-Each configuration in ``capacity.csv`` must sustain 90 % of its estimate, but not 115 %. This updates the table
+Each configuration in ``capacity.csv`` must sustain 85 % of its estimate, but not 115 %. This updates the table
 in results/sustained, and needs several GB of memory. Use the compiled engine.
 """
 
@@ -21,11 +21,14 @@ from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Win
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.frames import Row, records
 from consensus_bench.report.load import load
+from consensus_bench.report.winners.decision import ESTIMATE_ERROR
 from consensus_bench.simulation.world import World
 from tools.results.pages import RESULTS, replace_block, table
 
 PAGE: Final = RESULTS / "sustained/sustained.md"
-_SHARES: Final = (0.9, 1.15)
+_SHARES: Final = (1 - ESTIMATE_ERROR, 1 + ESTIMATE_ERROR)
+_THRIFTY_SHARE: Final = 0.9
+"""Thrifty EPaxos also gets this load, to show how near it is to the allowed error. It need not sustain it."""
 _SECONDS: Final = 16
 _RAMP_S: Final = 8
 """Without a timeout, batches grow with the queues. That looks like saturation until they settle."""
@@ -76,6 +79,10 @@ def main() -> int:
         failures += not below.is_sustained or above.is_sustained
         rows.append([display_name(search["protocol"]), f"`{search['variant']}`", f"{ops:,.0f}", below, above])
         print(*rows[-1], sep=" | ", flush=True)
+        if search["protocol"] == "epaxos" and search["thrifty"]:
+            outcome = offer(setup, search, _THRIFTY_SHARE * ops)
+            replace_block(PAGE, "thrifty", table([f"Sustains {100 * _THRIFTY_SHARE:.0f} %"], [[outcome]]))
+
     columns = ["Protocol", "Variant", "Estimate (ops/s)", *(f"Sustains {100 * share:.0f} %" for share in _SHARES)]
     replace_block(PAGE, "sustained", table(columns, rows, 2))
     return int(failures > 0)

@@ -1,0 +1,31 @@
+"""A long study is kept only if its repeated cells agree with the stored ones."""
+
+import math
+
+import pandas as pd
+import pytest
+
+from tools.results import spot_check
+
+COLUMNS = ("protocol", "sites_mean_ms", "sites_p99_ms")
+STORED = pd.DataFrame([("raft", 90, 200), ("raft", 110, 200), ("epaxos", 50, 60)], columns=COLUMNS)
+
+
+@pytest.mark.parametrize(
+    ("rows", "status"),
+    [
+        ([("raft", 101.9, 191)], 0),
+        ([("raft", 80, 200), ("raft", 120, 200)], 0),
+        ([("raft", 102.1, 200)], 1),
+        ([("raft", 100, 189)], 1),
+        ([("raft", 100, 200), ("epaxos", 48, 60)], 1),
+        ([("raft", math.nan, 200)], 1),
+        ([("atlas", 100, 200)], 1),
+        ([], 1),
+    ],
+)
+def test_a_cell_that_has_moved_or_is_missing_outdates_its_study(rows, status, monkeypatch):
+    cells = spot_check.paired(STORED, pd.DataFrame(rows, columns=COLUMNS), ["protocol"], spot_check.LATENCY_NOISE)
+    monkeypatch.setattr(spot_check, "STUDIES", {"mine": lambda scratch: cells})
+    monkeypatch.setattr("sys.argv", ["spot_check"])
+    assert spot_check.main() == status
