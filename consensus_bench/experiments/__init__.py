@@ -17,7 +17,8 @@ How a setting gets its value. api/scenarios.py drives steps 2 to 4:
 One comparison (comparison/run.py):
 
 1. config/run_list.py expands the ``Setup`` into a run per protocol and seed, each with the simulator's ``Settings``.
+   comparison/schedule.py adds the runs behind the scorecard's other rows.
 2. runs/runner.py executes them in a process pool. runs/checkpoints.py keeps each result, so that a command can resume.
 3. runs/measure.py simulates a run, checks its safety, and summarizes its operations with metrics/.
-4. runs/tables.py and runs/manifest.py write the folder, which is all that a report reads.
+4. comparison/table_writer.py and manifest_entries.py fill the folder, which is all that a report reads.
 """

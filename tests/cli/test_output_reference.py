@@ -13,7 +13,7 @@ from released import invoke
 
 from consensus_bench.checking.soak.tables import RUNS_CSV
 from consensus_bench.cli import COMMANDS
-from consensus_bench.experiments.comparison import crash_trials, leader_crash, scorecard, workloads
+from consensus_bench.experiments.comparison import crash_tables, crash_trials, scorecard, workloads
 from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.runs import tables as compare
 from consensus_bench.experiments.study.tasks import ELECTION_COLUMNS, SEARCH_COLUMNS
@@ -72,8 +72,8 @@ SCHEMAS = {
     ("compare", "scorecard_samples.csv"): scorecard.SAMPLES,
     ("compare", "workloads.csv"): (*workloads.WORKLOADS, "site_1", "site_2", "site_3", *workloads.TAILS),
     ("compare", "crash_trials.csv"): crash_trials.CRASH_TRIALS,
-    ("compare", "crash.csv"): leader_crash.CRASH,
-    ("compare", "crash_timeline.csv"): leader_crash.CRASH_TIMELINE,
+    ("compare", "crash.csv"): crash_tables.CRASH,
+    ("compare", "crash_timeline.csv"): crash_tables.CRASH_TIMELINE,
     ("throughput", "capacity.csv"): (*throughput.CAPACITY, *SEARCH_COLUMNS),
     ("throughput", "probes.csv"): throughput.PROBES,
     ("throughput", "lag.csv"): throughput.LAG,

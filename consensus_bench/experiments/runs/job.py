@@ -57,12 +57,16 @@ def run_tasks(
     except KeyboardInterrupt:
         if all_tasks:
             tasks = all_tasks()
-        done = write(parts)
-        finished = sum(parts.holds(task) for task in tasks)
-        return done._replace(runs=finished, planned=len(tasks), interrupted=True)
+        return as_interrupted(write(parts), tasks, parts)
 
     with phase("writing the tables"):
         return write(parts)
+
+
+def as_interrupted(done: Done, tasks: list[T], parts: Checkpoints[R]) -> Done:
+    """Mark ``done`` as interrupted, and count how many of the ``tasks`` are finished."""
+    finished = sum(parts.holds(task) for task in tasks)
+    return done._replace(runs=finished, planned=len(tasks), interrupted=True)
 
 
 def run_scenario(

@@ -6,14 +6,9 @@ from collections import Counter
 
 import pytest
 
+from consensus_bench.experiments.comparison.crash_measures import CrashTrial
 from consensus_bench.experiments.comparison.crash_trials import CrashTrials
-from consensus_bench.experiments.comparison.leader_crash import (
-    RECOVERIES,
-    SURVIVING_SITES,
-    CrashTrial,
-    crash_runs,
-    metric_of,
-)
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES, crash_runs, metric_of
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 

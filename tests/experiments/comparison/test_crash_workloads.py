@@ -3,12 +3,12 @@
 import pytest
 from small import SITES
 
+from consensus_bench.experiments.comparison.crash_measures import measured_crash
 from consensus_bench.experiments.comparison.leader_crash import (
     RECOVERIES,
     SURVIVING_SITES,
     crash_config,
     crash_runs,
-    measured_crash,
     metric_of,
 )
 from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, SURVIVING_TAIL

@@ -6,14 +6,16 @@ import pytest
 from msgspec.structs import replace
 from small import SITES
 
-from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES
+from consensus_bench.experiments.comparison.manifest_entries import _deviations
+from consensus_bench.experiments.comparison.schedule import Schedule
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.runs.probes import slowed
 from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import Settings
 
@@ -119,9 +121,9 @@ def reported(changes, monkeypatch=None):
         monkeypatch.setattr("consensus_bench.experiments.comparison.workloads.SiteSearch", _NoSites)
         monkeypatch.setattr("consensus_bench.experiments.comparison.leader_crash._PROBES_PER_SEED", 1)
     setup = prepare(make_scenario(BASE | changes))
-    planned = comparison._Comparison(setup, plan(setup), None, None)
+    planned = Schedule(setup, plan(setup), None)
     found = {}
-    for each in planned._deviations([Findings(search, lambda _: None) for search in planned._searches]):
+    for each in _deviations(planned, [Findings(search, lambda _: None) for search in planned.searches]):
         found.setdefault(each.setting, set()).add(each.measures)
     return found
 
@@ -167,7 +169,7 @@ def test_a_difference_that_nobody_foresaw_is_reported(field, measures) -> None:
 
 def test_only_a_slowed_probe_may_have_other_machines() -> None:
     run = main_run(**workload(rate=1000))
-    found = Findings(comparison.scorecard_searches(prepare(make_scenario(BASE)))[0], lambda _: None)
+    found = Findings(scorecard_searches(prepare(make_scenario(BASE)))[0], lambda _: None)
     for level, expected in ((1000, []), (100, ["profile"])):
         found.runs = [Run("probe", "capacity", run.protocol, 1, level, slowed(run.settings, 10), 0)]
         assert [each.setting for each in find_deviations([run], derived_by_search(found))] == expected

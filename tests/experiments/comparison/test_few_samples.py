@@ -4,7 +4,8 @@ import math
 
 import pytest
 
-from consensus_bench.experiments.comparison.leader_crash import _Observed, crash_runs
+from consensus_bench.experiments.comparison.crash_measures import ObservedCrash
+from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.comparison.scorecard import populations
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
@@ -19,7 +20,7 @@ def test_the_latency_after_a_crash_omits_a_last_attempt_at_the_crashed_replica()
     setup = prepare(make_scenario({"sites": ["eu-west-1:3"], "protocols": ["raft"]}))
     run = next(each for each in crash_runs(setup) if each.seed == 8)
     result, table = measure(run)
-    impact = cost(_Observed.of(run, result.numbers), table, setup.client_sites)
+    impact = cost(ObservedCrash.of(run, result.numbers), table, setup.client_sites)
 
     is_late = column(table, "due_ns") > impact.fault_ns + 1.5e9
     assert column(table[is_late], "attempts").max() == 2

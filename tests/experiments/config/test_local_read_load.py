@@ -7,7 +7,8 @@ from checking_helpers import slow_except
 from operation_tables import GET, PUT, operations
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES, crash_runs, metric_of, timed_operations
+from consensus_bench.experiments.comparison.crash_measures import timed_operations
+from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES, crash_runs, metric_of
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan

@@ -1,0 +1,93 @@
+"""Builds the manifest of a comparison."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from consensus_bench.experiments.comparison.causes import GIVEN
+from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
+from consensus_bench.experiments.comparison.leader_crash import crash_config, metric_of
+from consensus_bench.experiments.comparison.published_order import with_published_order
+from consensus_bench.experiments.comparison.saturation import saturated_protocols
+from consensus_bench.experiments.comparison.schedule import Schedule
+from consensus_bench.experiments.config.chosen import has_default_clients
+from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.ignored import for_manifest
+from consensus_bench.experiments.config.run_list import Run
+from consensus_bench.experiments.metrics.treatment import faults_before_load
+from consensus_bench.experiments.runs.manifest import manifest_of
+from consensus_bench.experiments.runs.measure import Result
+from consensus_bench.experiments.runs.typed_manifest import Deviation
+from consensus_bench.experiments.throughput.tasks import Findings
+from consensus_bench.inputs.notices import with_facts
+
+
+def comparison_manifest(
+    schedule: Schedule, runs: list[Run], results: dict[str, Result], findings: list[Findings]
+) -> dict[str, Any]:
+    """Describe the finished runs. ``runs`` are those with the scenario's own setup."""
+    manifest = _outcomes(schedule, runs, results) | _saturation(schedule, results)
+    if differences := _deviations(schedule, findings):
+        manifest["deviations"] = msgspec.to_builtins(differences)
+    return manifest
+
+
+def early_faults(runs: list[Run]) -> list[str]:
+    """Return the warnings about faults that start before the load."""
+    return faults_before_load(next(run.settings for run in runs if run.purpose == "main"))
+
+
+def _outcomes(schedule: Schedule, runs: list[Run], results: dict[str, Result]) -> dict[str, Any]:
+    setup = schedule.setup
+    manifest = {
+        **manifest_of(setup, runs, results, command_line),
+        "crash": crash_config(setup),
+        "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
+    }
+    stored = with_facts(manifest.get("ignored_settings", ()), manifest.get("warning_facts", {}))
+    manifest |= for_manifest([*stored, *early_faults(runs)])
+    if setup.scenario.faults:
+        for run in runs:
+            if run.purpose == "main" and run.key in results and (numbers := results[run.key].numbers):
+                manifest.setdefault("not_injected", {})[run.protocol] = numbers.diagnosis.not_injected
+
+    others = [(with_published_order(setup), schedule.published)]
+    others += [(alternative.setup, alternative.runs) for alternative in schedule.alternatives]
+    others += [(rotated.setup, [*rotated.runs]) for rotated in schedule.rotated]
+    for other_setup, other_runs in others:  # their replay commands need their own settings
+        more = manifest_of(other_setup, other_runs, results, command_line)
+        manifest |= {name: manifest[name] + more[name] for name in ("violations", "undecided")}
+    return manifest
+
+
+def _saturation(schedule: Schedule, results: dict[str, Result]) -> dict[str, Any]:
+    """Return the manifest's entries on the workloads under which the default clients saturate a protocol."""
+    if not has_default_clients(schedule.setup.scenario):
+        return {}
+    runs = {GIVEN: schedule.main_runs}
+    for each in schedule.alternatives:
+        runs.setdefault(each.name, []).extend(each.runs)
+
+    found = {name: saturated_protocols(own, results) for name, own in runs.items()}
+    return {"saturated": found, "light_clients": schedule.light_clients} if any(found.values()) else {}
+
+
+def _deviations(schedule: Schedule, findings: list[Findings]) -> list[Deviation]:
+    """Compare every other run with the main ones. A run that nothing here names is known by its purpose."""
+    others = derived("published", schedule.published)
+    for alternative in schedule.alternatives:
+        others += derived(alternative.name, alternative.runs)
+    for rotated in schedule.rotated:
+        others += derived(rotated.workload, rotated.runs)
+    for run in schedule.crashes.runs:
+        others += derived(metric_of(run), [run])
+    for found in findings:
+        others += derived_by_search(found)
+
+    named = {each.run.key for each in others}
+    for run in schedule.all_runs():
+        if run.purpose != "main" and run.key not in named:
+            others += derived(run.purpose, [run])
+    return find_deviations(schedule.main_runs, others)
