@@ -23,7 +23,7 @@ from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, majority
-from consensus_bench.topology.placement import Demand, Deployment, region_of
+from consensus_bench.topology.placement import Demand, Deployment, failure_region
 
 _TRIALS: Final = 100
 _FEWER_TRIALS: Final = 30
@@ -85,7 +85,7 @@ def worst_region_loss(
     """
     voters: dict[str, list[str]] = {}
     for site in deployment.voters:
-        voters.setdefault(region_of(topology, site), []).append(site)
+        voters.setdefault(failure_region(topology, site), []).append(site)
     largest = max(voters, key=lambda region: len(voters[region]))
     if len(deployment.voters) - len(voters[largest]) < majority(len(deployment.voters)):
         return largest, None

@@ -23,7 +23,7 @@ def city(topology: Topology, site: str) -> str:
     """Return the city of a site or zone, or the region's own name if that city is unknown or has another region."""
     region = region_of(topology, site)
     name = topology.city(region)
-    return region if any(topology.city(other) == name for other in topology.sites if other != region) else name
+    return region if sum(topology.city(other) == name for other in topology.sites) > 1 else name
 
 
 def family(deployment: Deployment) -> str:

@@ -1,7 +1,7 @@
 "use strict";
 // The interactive map of `consensus-bench plan`. A site is identified by its index in `data.sites`.
 // placement/interactive_map.py supplies `data`:
-//   sites     [{code, place, longitude, latitude}]
+//   sites     [{code, place, region, longitude, latitude}]; the zones of one `region` fail together
 //   delay_ms  one-way delays, indexed by [from][to]; null if not measured
 //   zone_ms   the round-trip time between two zones of a region
 //   demand    {conflict, reads, read_by, route, follower_reads, witnesses_serve, learners_forward}, as in `Demand`
@@ -11,6 +11,8 @@
 //   frame     the corners of the map
 //   plane     {size, positions} of a diagram that replaces the map if no site has coordinates; otherwise null
 const indexes = data.sites.map((_, i) => i);
+const regionOf = (site) => data.sites[site].region;
+const sitesIn = (region) => indexes.filter((i) => regionOf(i) === region);
 const byCode = new Map(data.sites.map((site, i) => [encodeURIComponent(site.code), i]));
 // The selection: {replicas: [site], roles: {site: role}, leader: site, users: {site: weight}, down: [site], protocol}.
 // A site appears in `replicas` once per replica. A role is "witness" or "learner". `protocol` is "led" (leader-based) or "epaxos".
@@ -197,7 +199,8 @@ function click(i) {
   if (act === "role" && count(i)) state.roles[i] = { full: "witness", witness: "learner" }[state.roles[i] || "full"];
   if (act === "leader" && count(i)) state.leader = i;
   if (act === "leader" || !count(i)) delete state.roles[i];
-  if (act === "down") state.down = toggled(state.down);
+  if (act === "down" && state.down.includes(i)) state.down = state.down.filter((each) => regionOf(each) !== regionOf(i));
+  else if (act === "down") state.down = [...state.down, ...sitesIn(regionOf(i))];
   if (act === "users" && i in state.users && Object.keys(state.users).length > 1) delete state.users[i];
   else if (act === "users") state.users[i] = state.users[i] || 1;
   if (!withRole(state.replicas, ["full"]).includes(state.leader)) state.leader = bestLeader();
@@ -234,9 +237,9 @@ function show() {
   for (const kind of kinds) rows.select(`.${kind}`).text(([, each]) => ms(each[kind]));
   rows.select(".bar div").style("width", ([, { mean }]) => `${Number.isFinite(mean) && longest > 0 ? (100 * mean) / longest : 0}%`);
 
-  const losses = [...new Set(state.replicas)].map((r) => [r, evaluate([...state.down, r])]);
+  const losses = [...new Set(state.replicas.map(regionOf))].map((region) => [region, evaluate([...state.down, ...sitesIn(region)])]);
   const lost = d3.select("#losses tbody").selectAll("tr").data(losses).join("tr");
-  lost.selectAll("td").data(([r, after]) => [name(r), ms(after.mean),
+  lost.selectAll("td").data(([region, after]) => [region, ms(after.mean),
     Number.isFinite(after.mean) ? `${name(after.worst[0])} ${ms(after.worst[1])}` : ""]).join("td")
     .attr("class", (_, column) => (column ? "n" : null)).text((text) => text);
   const choiceRows = d3.select("#choices tbody").selectAll("tr").data(data.choices).join((enter) => {
@@ -265,7 +268,7 @@ function describe({ replicas, roles, leader, protocol, is_today }) {
 }
 
 /** Mean latency after the worst single region failure. */
-const afterLoss = (choice) => Math.max(...new Set(choice.replicas.map((r) => evaluate([r], choice).mean)));
+const afterLoss = (choice) => Math.max(...new Set(choice.replicas.map((r) => evaluate(sitesIn(regionOf(r)), choice).mean)));
 
 /** Labels each site in `named`, at the first of eight positions that is in view and overlaps no other label or marker. */
 function label(named) {
