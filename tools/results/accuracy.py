@@ -35,8 +35,8 @@ _BLIND: Final = {"etcd-regions": "Yes", "raft-aws-tail": "At the lowest load"}
 _AUTHORS: Final = {
     "Paxos, ": ("[Paxos of efficient/epaxos and IMDEA](#the-authors-code)", "Yes"),
     "EPaxos, Revisited, 2": ("EPaxos Revisited", "Yes"),
-    "EPaxos, Revisited, adjusted": ("EPaxos Revisited, with its order repaired", "No; measured again"),
-    "EPaxos, IMDEA": ("IMDEA's EPaxos", "No; nothing fitted"),
+    "EPaxos, Revisited, adjusted": ("EPaxos Revisited, with its order repaired", "No; measured again after the repair"),
+    "EPaxos, IMDEA": ("IMDEA's EPaxos", "No, but no parameter was fitted"),
     "EPaxos, Original, without": ("efficient/epaxos", "Yes"),
     "EPaxos, Original, not": ("efficient/epaxos, simulated with batches", "No; options chosen afterwards"),
     "EPaxos, Original, open": ("efficient/epaxos, in an open loop", "Yes"),
@@ -111,10 +111,10 @@ def _hashicorp(blind: bool) -> list[str]:
     return [
         "[hashicorp/raft](#hashicorpraft)" if blind else "hashicorp/raft",
         "In virtual time",
-        "New matrices and timeouts only" if blind else "No",
+        "In part: the round trips and timeouts were new" if blind else "No",
         "p50: " + error_cell(errors["Latency"]),
         "p50, p90: " + error_cell(errors["Failover"]),
-        error_cell(errors["Throughput"], "limited by its window"),
+        error_cell(errors["Throughput"], "bound by the entries in flight"),
     ]
 
 
@@ -139,9 +139,10 @@ def _etcd() -> list[str]:
 
 def _etcd_stalls() -> list[str]:
     points = live_stalls.points(RESULTS / "live")
-    shares = f"share of elections within its interval for {points['share_agrees'].sum()} of {len(points)} stalls"
+    agreeing = f"{points['share_agrees'].sum()} of {len(points)}"
+    shares = f"the chance of an election was within the measured 95 % interval in {agreeing} cases"
     downtime = "mean: " + error_cell(points["deviation"], shares)
-    return ["etcd", "Live, stalled disk", "New timeout only", "", downtime, ""]
+    return ["etcd", "Live, stalled disk", "At one of two election timeouts", "", downtime, ""]
 
 
 def _etcd_under_load() -> list[str]:
@@ -164,7 +165,7 @@ def _published() -> Iterator[Sequence[str]]:
         predicted = [value for value in values if not value.fitted]
         groups = ([MEASURED[key] for key in keys] for keys in _CATEGORIES.values())
         cells = [_published_cell([value for value in predicted if value.category in group]) for group in groups]
-        not_blind = "No; fitted to its other values" if len(predicted) < len(values) else "No"
+        not_blind = "No; other values of this source were fitted" if len(predicted) < len(values) else "No"
         yield [system, "Published", _BLIND.get(experiments[0], not_blind), *cells]
 
 
@@ -187,7 +188,7 @@ def _independent_failover() -> Iterator[Sequence[str]]:
         errors = error_cell(value.deviation for value in values)
         if any(value.measure.startswith("stalled_percent") for value in values):
             blind = "Yes; one statistic changed afterwards"
-            yield [system, "In virtual time", blind, "", f"p50, share of stalls: {errors}", ""]
+            yield [system, "In virtual time", blind, "", f"p50, share of crashes that stall a site: {errors}", ""]
         else:
             yield [system, "In virtual time", "Yes", "", f"p50: {errors}", ""]
 
