@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from consensus_bench.simulation.world import World
 
 _USUAL_MS: Final = 200.0
+"""The usual client timeout of a repeated trial. Slow operations get a longer one."""
 
 
 @collector_paused()

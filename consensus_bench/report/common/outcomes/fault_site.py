@@ -12,6 +12,7 @@ from consensus_bench.report.frames import Frame, Series
 ON_FAULTY_LINKS: Final = "on_faulty_links"
 """The column that the trials of a link fault around one replica have: whether the fault names the site's nearest."""
 _FAR_SLOWER: Final = 2
+"""The site of a fault gets its own latency rows if it ends up this many times as slow as before, and as the others."""
 
 
 def latency_groups(rows: Frame) -> dict[str, Frame]:
