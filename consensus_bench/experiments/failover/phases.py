@@ -132,6 +132,13 @@ def first_commit_ns(table: Table, fault_ns: int, elected_ns: int, first_commits_
     return int(after.min()) if len(after) else None
 
 
+def served_until_ms(table: Table, fault_ns: int, elected_ms: float) -> float:
+    """Return for how long after a fault new requests were served without a new leader. It is 0 if none was."""
+    is_new = (column(table, "due_ns") >= fault_ns) & (column(table, "attempts") == 1)
+    responses_ms = (column(table, "answered_ns")[is_new] - fault_ns) / NS_PER_MS
+    return float(responses_ms[responses_ms < elected_ms].max(initial=0))
+
+
 def is_old_retry(table: Table, fault_ns: int) -> Mask:
     """Select the retried operations from before a fault. A replica that has executed one responds without a leader."""
     selected: Mask = (column(table, "due_ns") < fault_ns) & (column(table, "attempts") > 1)

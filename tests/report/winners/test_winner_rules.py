@@ -105,7 +105,7 @@ def test_two_protocols_share_a_lead_in_throughput() -> None:
 
 @pytest.mark.parametrize(("reason", "winners"), [("responds early", ("b",)), ("stale reads", ())])
 def test_a_protocol_that_is_left_out_does_not_win(reason: str, winners) -> None:
-    samples = {"a": [(10, 20)], "b": [(100, 200)], "c": [(150, 300)]}
+    samples = {"a": [(100, 200)], "b": [(100, 200)], "c": [(150, 300)]}
     assert by_latency(samples, left_out={"a": reason}).winners == winners
 
 

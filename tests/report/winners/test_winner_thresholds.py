@@ -79,13 +79,13 @@ def test_a_winner_is_less_than_5_percent_behind_in_the_other_statistic(mean, p99
     ],
 )  # fmt: skip
 def test_unconfirmed_means_tie_within_5_percent(b, kind):
-    means = statistic("mean", a=[100] * len(b), b=b, x=[1, 1])
+    means = statistic("mean", a=[100] * len(b), b=b, x=[900, 900])
     assert decide_latency(means, None, Standing(left_out=LEFT_OUT)).kind == kind
 
 
 def test_the_whole_decision_on_latency():
-    means = statistic("mean", c=[200] * 3, b=[100] * 2, a=[100] * 2, x=[1])
-    tails = statistic("p99", c=[800] * 3, b=[400] * 2, a=[300] * 2, x=[1])
+    means = statistic("mean", c=[200] * 3, b=[100] * 2, a=[100] * 2, x=[101])
+    tails = statistic("p99", c=[800] * 3, b=[400] * 2, a=[300] * 2, x=[301])
     decision = decide_latency(means, tails, Standing(left_out=LEFT_OUT))
     assert fields(decision) == (
         "win", (("a",), ("b",), ("c",)), {"mean": means.ms, "p99": tails.ms}, {"mean": ("b", "a"), "p99": ("a",)},
@@ -161,8 +161,8 @@ def test_downtimes_are_paired_by_seed(later, equal, sooner, winners):
 
 
 def test_the_whole_decision_on_downtime():
-    trials = {"a": [1000] * 20, "b": [1000] * 15 + [3000] * 5, "c": [4000] * 10, "x": [0]}
-    values = {"median": {"a": 1000, "b": 1000, "c": 4000, "x": 0}, "long outages": {"b": 0.25}}
+    trials = {"a": [1000] * 20, "b": [1000] * 15 + [3000] * 5, "c": [4000] * 10, "x": [1000]}
+    values = {"median": {"a": 1000, "b": 1000, "c": 4000, "x": 1000}, "long outages": {"b": 0.25}}
     assert fields(decide_downtime(trials, spread_ms=1000, left_out=LEFT_OUT)) == (
         "win", (("a", "b"), ("c",)), values, {"median": ("a", "b")}, {"median": 0.75}, LEFT_OUT, 10,
     )  # fmt: skip
@@ -194,9 +194,24 @@ def test_a_lead_in_throughput(maxima, other_options, kind, at_any_options):
     assert (decision.kind, decision.leaders.get("any options")) == (kind, at_any_options)
 
 
+@pytest.mark.parametrize("b", [1000, 4000], ids=["tie", "win"])
+def test_the_rest_are_not_ranked_beside_a_better_protocol_that_is_left_out(b):
+    ms = {"a": [1000] * 9, "b": [b] * 9, "x": [999] * 9}
+    slower = statistic("mean", **ms | {"x": [5000] * 9})
+    maxima = {name: Capacity(*[1e6 / times[0]] * 3) for name, times in ms.items()}
+    decisions = [
+        decide_downtime(ms, spread_ms=1000, left_out=LEFT_OUT),
+        decide_throughput(maxima, left_out=LEFT_OUT),
+        decide_latency(statistic("mean", **ms), None, Standing(left_out=LEFT_OUT)),
+        decide_latency(slower, statistic("p99", **ms), Standing(left_out=LEFT_OUT)),
+        decide_latency(slower, None, Standing(left_out=LEFT_OUT, availability={"a": 0.9, "b": 0.5, "x": 1})),
+    ]
+    assert [(each.kind, each.tiers, each.undecided) for each in decisions] == [("not ranked", (), "")] * 5
+
+
 def test_the_whole_decision_on_throughput():
-    maxima = {"b": Capacity(300, 290, 310, seeds=2), "a": Capacity(400, 390, 410, seeds=3), "x": Capacity(900, 8, 999)}
-    values = {"maximum": {"b": 300, "a": 400, "x": 900}, "low": {"b": 290, "a": 390, "x": 8}}
+    maxima = {"b": Capacity(300, 290, 310, seeds=2), "a": Capacity(400, 390, 410, seeds=3), "x": Capacity(399, 8, 999)}
+    values = {"maximum": {"b": 300, "a": 400, "x": 399}, "low": {"b": 290, "a": 390, "x": 8}}
     values["high"] = {"b": 310, "a": 410, "x": 999}
     decision = decide_throughput(maxima, left_out=LEFT_OUT)
     assert fields(decision) == ("win", A_WINS, values, {"maximum": ("a",)}, {"maximum": 0.25}, LEFT_OUT, 2)
