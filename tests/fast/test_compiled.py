@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -24,6 +25,7 @@ from consensus_bench.fast.loader import installed_build
 
 TESTS = Path(__file__).parents[1]
 ROOT = TESTS.parent
+QUOTED_ROOT = shlex.quote(str(ROOT))
 
 RUNS = """
 import sys
@@ -120,7 +122,7 @@ COMMAND_LINES = {
         f"study {SMALL} --protocols epaxos --clients 1 --duration 2 --vary conflict=0,50 --out study",
         "plot study --x conflict",
     ],
-    "run": [f"run {ROOT}/results/plan/plan.toml --runs 1 --duration 2 --no-sweeps --jobs 1", "run trace.json"],
+    "run": [f"run {QUOTED_ROOT}/results/plan/plan.toml --runs 1 --duration 2 --no-sweeps --jobs 1", "run trace.json"],
     "view": ["view trace.json --out trace.html", "view raft --out raft.html"],
     "failover": [f"failover {SMALL} --clients 1 --at 2 --duration 6"],
     "elections": ["elections --trials 3 --jobs 1"],
@@ -130,7 +132,7 @@ COMMAND_LINES = {
         *[f"live {SMALL} --protocols etcd --clients 1 --fault crash-leader --at 2 --duration 4 --out etcd"]
         * bool(shutil.which("etcd")),
     ],
-    "reproduce": [f"reproduce {ROOT}/docs/examples/experiment.toml --jobs 1"],
+    "reproduce": [f"reproduce {QUOTED_ROOT}/docs/examples/experiment.toml --jobs 1"],
     "soak": ["soak raft --runs 1 --replicas 3 --jobs 1 --out soak"],
     "topology": ["topology paxi-wan --no-figures"],
     "explore": ["explore basic-paxos --ballots 1 --jobs 1"],
@@ -164,9 +166,10 @@ def python(*arguments: str, pure: bool = False, cwd: Path = ROOT) -> str:
 def test_a_host_gives_identical_results(tmp_path: Path) -> None:
     """Covers reads, snapshots, a restart and a leadership transfer."""
     line = f"compare {SMALL} --clients 1 --duration 4 --no-sweeps --read-percent 50 --set snapshot_every=5"
-    line += f" --fault crash:eu-west-1@1+1 --fault hand-over:leader@3 --protocols exec:{TESTS}/hosted/featured_host.py"
+    line += " --fault crash:eu-west-1@1+1 --fault hand-over:leader@3"
+    line += f" --protocols exec:{QUOTED_ROOT}/tests/hosted/featured_host.py"
     for pure in (True, False):
-        python("-c", BLANK_FIGURES + CLI, *line.split(), "--out", str(pure), pure=pure, cwd=tmp_path)
+        python("-c", BLANK_FIGURES + CLI, *shlex.split(line), "--out", str(pure), pure=pure, cwd=tmp_path)
     for name in ("operations.parquet", "costs.csv"):
         assert (tmp_path / "True" / name).read_bytes() == (tmp_path / "False" / name).read_bytes()
 
@@ -192,7 +195,7 @@ def test_every_command_succeeds(command: str, tmp_path: Path) -> None:
     write_trace(tmp_path / "trace.json", raft_trace())
     for line in COMMAND_LINES[command]:
         script = BLANK_FIGURES + CLI if line.startswith(WITH_MANY_FIGURES) else CLI
-        assert python("-c", script, *line.split(), cwd=tmp_path)
+        assert python("-c", script, *shlex.split(line), cwd=tmp_path)
 
 
 def test_a_build_whose_import_fails_halfway_is_replaced_by_simpy() -> None:
