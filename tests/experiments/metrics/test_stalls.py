@@ -52,6 +52,24 @@ def test_saturation_is_recognized_with_or_without_a_stall(stall):
     assert backlog(table, WINDOW).grows and not with_stalls(WINDOW, table).stalled
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["crash:Tokyo@0", "pause:Oregon@1"])
+def test_a_fault_in_the_warm_up_costs_one_client_timeout(fault):
+    settings = {"protocols": ["raft"], "faults": [fault], "workload": {"rate": 100}, "load_rates": []}
+    setup = prepare(make_scenario(settings))
+    run = next(each for each in plan(setup) if each.purpose == "main")
+    result, _ = measure(run)
+    assert 0 < result.numbers.execute.p99_ms - setup.scenario.client_timeout_ms < 1000
+
+
+@pytest.mark.parametrize("stall", [(0, 0), (0, 3000), (1000, 3000), (1000, 5000)])
+def test_a_stall_in_the_warm_up_hides_no_overload_from_a_search(stall):
+    begin_ms, end_ms = stall
+    committed = 2 * MS + DUE * 5 // 4
+    committed[committed > begin_ms * MS] += (end_ms - begin_ms) * MS
+    assert backlog(writes(committed), Window(4000 * MS, 10_000 * MS)).grows
+
+
 def test_an_earlier_outage_of_some_clients_is_no_saturation():
     committed = DUE + 2 * MS
     committed[::3] = stalled(committed[::3], 0, 4100)

@@ -202,3 +202,10 @@ def test_a_windows_cost_is_that_of_the_quorums_link_if_that_is_full(for_quorum, 
     each = cost(planned({}, {"tcp_window_kb": 64}), Capacity(2100, "TCP window", 0, at_half))
     assert each.link_rtt_ms == rtt_ms
     assert each.link_bytes_per_op * rtt_ms == pytest.approx(share * 64 * 1024, rel=0.001)  # one is served per ms
+
+
+@pytest.mark.parametrize(("variant", "measured_s"), [("configured", 6), ("batched", 2)])
+def test_a_search_waits_for_a_hundred_batches_at_each_of_three_proposers(variant, measured_s):
+    search = replace(planned({"batch_size": 20}, protocols=["epaxos"]), variant=variant)
+    found = search.with_settled_batches(replace(search.settings(1000), warmup_s=0.5, duration_s=2))
+    assert found.duration_s - found.warmup_s == pytest.approx(measured_s)
