@@ -9,6 +9,7 @@ import click
 from consensus_bench.cli.options import no_report_option, output_options
 from consensus_bench.cli.running import plain_console, print_report_command, resumable
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.report.frames import json_rows
 
 
 @click.command("reproduce")
@@ -56,7 +57,7 @@ def command(
         defer_report(folder, is_reused)
     if as_json:
         rows = [{name: getattr(value, name) for name in COLUMNS} for value in run.compared]
-        summary = {"folder": str(folder), "report": report, "ok": not run.violations}
+        summary = {"folder": str(folder), "report": report, "ok": not run.violations, "scores": json_rows(run.scores)}
         click.echo(json.dumps({**summary, "violations": run.violations, "values": rows}, indent=1))
     else:
         if not quiet:

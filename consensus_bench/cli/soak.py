@@ -12,6 +12,7 @@ import msgspec
 from consensus_bench.cli.options import Command, given, number, output_options, set_option
 from consensus_bench.cli.running import CACHED, print_error, resumable, without_bar
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.report.frames import json_rows
 
 if TYPE_CHECKING:
     from consensus_bench.api.fault_injection import SoakResult
@@ -116,6 +117,7 @@ def _print_summary(result: SoakResult, as_json: bool, quiet: bool) -> None:
             "folder": str(result.folder), "ok": result.ok, "command": result.command, "runs": result.runs,
             "planned_runs": result.planned_runs, "summary": result.summary,
             "violations": msgspec.to_builtins(result.failures), "not_decided": result.undecided,
+            "scores": json_rows(result.scores),
         }  # fmt: skip
         click.echo(json.dumps(data, indent=1))
     elif quiet:

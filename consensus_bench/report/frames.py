@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
@@ -18,6 +19,18 @@ else:
 def records(frame: Frame) -> list[dict[str, Any]]:
     """Return each row as its cells by column."""
     return cast("list[dict[str, Any]]", frame.to_dict("records"))
+
+
+def json_rows(frame: Frame) -> list[dict[str, Any]]:
+    """Return each row with its index, for JSON. That has neither NaN nor infinity: they become None and "unbounded"."""
+    rows = records(frame.reset_index(allow_duplicates=True))
+    return [{name: _json_cell(cell) for name, cell in row.items()} for row in rows]
+
+
+def _json_cell(cell: Any) -> Any:
+    if not isinstance(cell, float) or math.isfinite(cell):
+        return cell
+    return None if math.isnan(cell) else "unbounded"
 
 
 def indexed_rows(frame: Frame) -> dict[Any, dict[str, Any]]:
