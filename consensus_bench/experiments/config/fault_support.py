@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 def check_host_faults(scenario: Scenario, label: str, protocol: type[Replica]) -> None:
     """Raise ``ConfigError`` if ``protocol`` runs in a host and ``scenario`` damages a disk."""
-    for name, fault in _possible_faults(scenario).items():
+    for name, fault in possible_faults(scenario).items():
         if protocol.host_spec and _damages_disk(fault):
             raise ConfigError(f"fault '{name}': {label} runs in a host, which cannot restart from a damaged disk")
 
@@ -32,7 +32,7 @@ def check_admin_commands(faults: Sequence[Fault], entries: Sequence[ProtocolEntr
 
 def unsupported_faults(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> Iterator[str]:
     """Yield a warning for each kind of fault that some protocols do not support. Disk damage is injected anyway."""
-    faults = _possible_faults(scenario).values()
+    faults = possible_faults(scenario).values()
     for fault in {fault.kind: fault for fault in faults}.values():
         if labels := _ignoring(fault, entries):
             warning = f"{fault.kind} is skipped for {', '.join(labels)}: it is not supported"
@@ -42,7 +42,7 @@ def unsupported_faults(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> 
         yield f"a lost or damaged disk can violate safety in {', '.join(fragile)}: disk repair is not supported"
 
 
-def _possible_faults(scenario: Scenario) -> dict[str, Fault]:
+def possible_faults(scenario: Scenario) -> dict[str, Fault]:
     """Return the scheduled faults and one of each kind that the nemesis draws, by their names in messages."""
     scheduled = {fault_line(fault): fault for fault in (*scenario.faults, *getattr(scenario, "background", ()))}
     drawn = scenario.nemesis.kinds if scenario.nemesis else ()

@@ -4,9 +4,10 @@ import pytest
 from small import small
 
 import consensus_bench
+from consensus_bench.api.plan_request import plan_request
 from consensus_bench.experiments.comparison.limits import check_measured
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.runs.etcd_database import with_database
+from consensus_bench.experiments.runs.etcd_database import DATABASE_DOUBT, warn_of_database, with_database
 from consensus_bench.experiments.runs.limits import LimitVerdict
 
 SITES = ["Virginia", "Ohio", "Montreal"]
@@ -59,3 +60,29 @@ def test_every_command_withholds_the_same_limit(command, tmp_path):
         result = consensus_bench.study(**given, **SHORT, vary={"profile.fsync_ms": [1, 25]})
     assert [each.verdict for each in result.limits] == ["inconclusive", "passed"]
     assert result.exit_status == 3
+
+
+@pytest.mark.parametrize(
+    ("changes", "warns"),
+    [
+        ({}, False),
+        ({"profile": {"fsync_ms": 25}}, True),
+        ({"profile": {"sites": {"eu-west-1": {"fsync_ms": 25}}}}, True),
+        ({"profile": {"fsync_percentiles_ms": {"p50": 0.2, "p99": 0.5, "max": 50}}}, True),
+        ({"faults": ["stalling-disk:leader@0.6+0.1"]}, True),
+        ({"faults": ["slow-fsync:leader@0.6+0.1"], "protocols": ["mine=raft-etcd"]}, True),
+        ({"faults": ["crash:leader@0.6"]}, False),
+        ({"profile": {"fsync_ms": 25}, "protocols": ["raft"]}, False),
+        ({"profile": {"fsync_ms": 25}, "options": {}}, False),
+        ({"profile": {"fsync_ms": 25}, "workload": {"reads": 1.0, "rate": 50}}, False),
+    ],
+)
+def test_local_reads_from_a_slow_or_stalled_disk_get_a_warning(changes, warns):
+    scenario = {"protocols": ["raft-etcd"], "options": {"*": {"reads": "local"}}, "workload": {"reads": 0.5}}
+    assert warn_of_database(prepare(small(**scenario | changes))) == warns * [DATABASE_DOUBT]
+
+
+@pytest.mark.parametrize("fsync_ms", [1, 25])
+def test_a_plan_gets_that_warning_without_a_limit(fsync_ms):
+    request = plan_request(READS | {"users": SITES, "profile": {"fsync_ms": fsync_ms}})
+    assert (DATABASE_DOUBT in request.warnings) == (fsync_ms == 25)
