@@ -26,6 +26,7 @@ from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Met
 from consensus_bench.experiments.metrics.weighted import mean_by_share
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import metrics_of
+from consensus_bench.experiments.runs.saved_settings import setups_in
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.report.elections import ElectionTimes
@@ -131,7 +132,19 @@ def corrected_between(before: Path, after: Path, kind: str) -> set[str]:
     corrected = {name for columns in passed for name in columns.get(kind, ())}
     if _version(older) < (0, 13, 0) <= _version(newer):
         corrected |= _corrected_under_load(newer)
+    if _version(older) < (0, 14, 0) <= _version(newer):
+        corrected |= _corrected_by_shares(newer)
     return corrected
+
+
+def _corrected_by_shares(folder: Path) -> set[str]:
+    """Return the columns of ``folder`` whose load follows the shares. Before release 0.14.0, it was divided equally."""
+    uneven = [setup for setup in setups_in(folder) if "loads" in setup]
+    if any(setup["divides_rate"] for setup in uneven):
+        return {*read_compared(folder).table.columns}
+
+    estimates = {name for name, metric in BY_PROTOCOL.metrics.items() if metric == RATE}
+    return {*OF_KIND["throughput"], *estimates} if uneven else set()
 
 
 def _corrected_under_load(folder: Path) -> set[str]:

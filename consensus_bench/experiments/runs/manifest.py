@@ -219,6 +219,9 @@ def _deployment_settings(setup: Setup) -> dict[str, Any]:
         "shares": dict(zip(setup.client_sites, setup.shares, strict=True)),
         "leader_choice": setup.leader_choice,
     }
+    if setup.geography.loads:
+        settings["loads"] = dict(zip(setup.client_sites, setup.geography.loads, strict=True))
+        settings["divides_rate"] = setup.divides_rate
     if setup.own_leaders:
         settings["own_leader_choices"] = {label: choice for label, (_, choice) in setup.own_leaders.items()}
 

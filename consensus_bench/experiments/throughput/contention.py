@@ -41,7 +41,8 @@ def hot_write_share(manifest: Manifest, replayed: Iterable[_Operation] = ()) -> 
     if workload.keys == "conflict":
         return workload.conflict / 100 * (1 - workload.reads)
 
-    sample = list(replayed if workload.from_trace else _drawn(workload, sites))
+    loads = tuple(manifest.loads.values()) if manifest.divides_rate else ()
+    sample = list(replayed if workload.from_trace else _drawn(workload, sites, loads))
     writers = defaultdict(list)
     for site, kind, key in sample:
         if kind != "get":
@@ -50,11 +51,11 @@ def hot_write_share(manifest: Manifest, replayed: Iterable[_Operation] = ()) -> 
     return most / len(sample) if most >= _MIN_WRITES else 0.0
 
 
-def _drawn(workload: Workload, sites: int) -> Iterator[_Operation]:
+def _drawn(workload: Workload, sites: int, loads: tuple[float, ...]) -> Iterator[_Operation]:
     """Draw the first operations of each site. Hot keys that move are sampled before they do."""
     length = min(_SAMPLE, workload.hot_move_every) if workload.keys == "hotspot" else _SAMPLE
-    for site in range(sites):
-        stream = operations(workload, seed=1, client=site, clients=sites)
+    for site, load in enumerate(loads or [1.0] * sites):
+        stream = operations(workload, seed=1, client=site, clients=sites, loads=loads)
         if workload.locality is not msgspec.UNSET:
             stream = with_locality(stream, workload, seed=1, client=site, site=site, sites=sites)
-        yield from ((site, kind, key) for kind, key, _, _ in islice(stream, length))
+        yield from ((site, kind, key) for kind, key, _, _ in islice(stream, round(length * load)))

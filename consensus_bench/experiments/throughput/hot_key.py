@@ -146,11 +146,12 @@ def _sample(setup: Setup, seed: int) -> Iterator[Operation]:
     workload = replace(setup.workload, rate=1.0)
     sites = len(setup.client_sites)
     length = min(_SAMPLE, workload.hot_move_every) if workload.keys == "hotspot" else _SAMPLE
-    for site in range(sites):
+    loads = setup.geography.loads
+    for site, load in enumerate(loads or [1.0] * sites):
         if setup.replay:
             stream = setup.replay.mix.operations(site, sites, site)
         else:
-            stream = operations(workload, seed, site, sites)
+            stream = operations(workload, seed, site, sites, loads)
             if workload.locality is not msgspec.UNSET:
                 stream = with_locality(stream, workload, seed, site, site, sites)
-        yield from islice(stream, length)
+        yield from islice(stream, round(length * load))

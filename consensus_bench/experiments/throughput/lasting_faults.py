@@ -37,10 +37,14 @@ class SteadyState(msgspec.Struct, frozen=True):
     survey: Probe | None = None
 
     def survey_run(self) -> Run:
-        """Plan a run that stays at the light load. It shows which sites are served, and how long that takes."""
+        """Plan a run that stays at the light load. It shows which sites are served, and how long that takes.
+
+        That load is even, because a site that sent nothing would count as not served.
+        """
         search = self.search
         rate = self._light_rate
         settings = search.settings(rate)
+        settings = replace(settings, workload=replace(settings.workload, equal_loads=True))
         settings = replace(settings, duration_s=settings.warmup_s + _SURVEY_OPERATIONS / rate, drain_s=self._moving_s)
         return Run(f"survey-{search.probe_key(0)}", "capacity", search.entry.label, search.seed, rate, settings, 0)
 

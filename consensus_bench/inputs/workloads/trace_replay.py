@@ -104,11 +104,16 @@ def default_client_sites(workload: Workload, replicas: tuple[str, ...]) -> tuple
 
 
 def plan_replay(
-    scenario: _Timed, topology: Topology, client_sites: Sequence[str], whole: Topology | None = None
+    scenario: _Timed,
+    topology: Topology,
+    client_sites: Sequence[str],
+    whole: Topology | None = None,
+    loads: tuple[float, ...] = (),
 ) -> Replay | None:
     """The scenario's replay, or None if its workload is not a trace.
 
-    ``topology`` must contain ``client_sites``. ``whole`` is the topology from which it was selected.
+    ``topology`` must contain ``client_sites``. ``whole`` is the topology from which it was selected. The replay of
+    a trace without sites follows the ``loads`` of the client sites.
     """
     workload = scenario.workload
     if not workload.from_trace:
@@ -132,7 +137,7 @@ def plan_replay(
         targets = [tuple(client_sites)]
 
     measured_s = scenario.duration - scenario.warmup
-    replay = _replay(trace, workload, tuple(client_sites), tuple(targets), measured_s)
+    replay = _replay(trace, workload, tuple(client_sites), tuple(targets), measured_s, loads)
 
     noun = "operations" if replay.file_rows > 1 else "operation"
     summary = f"{replay.file_rows:,} {noun} in {trace.seconds:,.6g} s"
@@ -144,6 +149,17 @@ def plan_replay(
             ends = f"ends at {end_s:g} s, but throughput is averaged until {scenario.duration:g} s"
             warn_and_keep(Doubt(f"{workload.name} {ends}", f"The trace {ends}."))
     return replay._replace(reading=(summary, *trace.assumptions), warnings=(*trace.warnings, *warnings))
+
+
+def rows_by_site(workload: Workload, topology: Topology, client_sites: Sequence[str]) -> list[float]:
+    """Count the rows that the site column gives each client site. ``workload`` is that of a ``Replay``."""
+    trace = trace_of(workload)
+    counts = dict.fromkeys(client_sites, 0.0)
+    for number, name in enumerate(trace.sites):
+        sites = _client_sites_named(name, topology, client_sites)
+        for site in sites:
+            counts[site] += int((trace.site_of_row == number).sum()) / len(sites)
+    return [*counts.values()]
 
 
 def _client_sites_named(name: str, topology: Topology, client_sites: Sequence[str]) -> tuple[str, ...]:
@@ -171,7 +187,12 @@ def _site_column_hints(trace: TraceFile, topology: Topology) -> list[str]:
 
 @lru_cache(maxsize=16)
 def _replay(
-    trace: TraceFile, workload: Workload, sites: tuple[str, ...], targets: tuple[tuple[str, ...], ...], seconds: float
+    trace: TraceFile,
+    workload: Workload,
+    sites: tuple[str, ...],
+    targets: tuple[tuple[str, ...], ...],
+    seconds: float,
+    loads: tuple[float, ...],
 ) -> Replay:
     """Build the replay. Rows from the trace's site ``i`` are assigned round-robin to the client sites ``targets[i]``.
 
@@ -186,6 +207,9 @@ def _replay(
         indexes = np.flatnonzero(trace.site_of_row == number)
         for turn, name in enumerate(names):
             site_of_row[indexes[turn :: len(names)]] = sites.index(name)
+    if loads and workload.keys == "trace" and not trace.sites:
+        site_of_row = _turns(loads, len(rows))
+
     by_site = [rows[site_of_row == number] for number in range(len(sites))]
     for name, site_rows in zip(sites, by_site, strict=True):
         if not len(site_rows):
@@ -202,6 +226,15 @@ def _replay(
     kinds = np.concatenate([site_rows["kind"] for site_rows in used])
     reads, swaps = (float(np.mean(kinds == KIND_CODES[kind])) for kind in ("get", "swap"))
     return Replay(replace(workload, reads=reads, swaps=swaps), main, mix, len(rows), trace.digest)
+
+
+def _turns(loads: Sequence[float], rows: int) -> NDArray[Any]:
+    """Return the site of each row, if every site takes one of the first and then others at the pace of its load."""
+    import numpy as np
+
+    due = [np.arange(int(rows * load / len(loads)) + 1) / load for load in loads]
+    sites = np.repeat(np.arange(len(loads)), [*map(len, due)])
+    return sites[np.concatenate(due).argsort(kind="stable")[:rows]]
 
 
 def _packed(by_site: Iterable[NDArray[Any]]) -> WorkloadTrace:

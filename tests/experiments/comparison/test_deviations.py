@@ -63,6 +63,7 @@ KEPT = {
     "workload.swaps": workload(swaps=0.1),
     "workload.checker_swaps": workload(checker_swaps=False),
     "workload.preloaded": workload(preloaded=False),
+    "workload.equal_loads": workload(equal_loads=False),
     "workload.private_keys": workload(private_keys=9),
     "workload.clients": workload(clients=2),
     "workload.reads": workload(reads=0.5),

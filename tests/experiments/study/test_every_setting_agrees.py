@@ -73,6 +73,7 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "workload.swaps": (0, 0.5), "workload.checker_swaps": (True, False), "workload.hot_keys": (1, 5, HOT),
     "workload.hot_move_every": (1, 2, HOT), "workload.rate": (0, 60), "workload.zipf_constant": (0.5, 1.3),
     "workload.locality": (0, 90), "workload.private_keys": (1, 100),
+    "workload.equal_loads": (False, True, {"client_sites": "Virginia=4,Tokyo"}),
     "nemesis.kinds": ("pause", "slow-link"), "nemesis.start": ("1 s", "2 s", NEMESIS),
     "nemesis.stop": ("2 s", "2.5 s", NEMESIS), "nemesis.gap": ("0.5 s", "1 s", {"nemesis": "pause"}),
     "nemesis.duration": ("0.1,0.2", "0.5,1", NEMESIS), "nemesis.swarm": (True, False, NEMESIS),
