@@ -13,6 +13,7 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import scenario_toml
 from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, R
+from consensus_bench.experiments.runs.etcd_database import warn_of_database
 from consensus_bench.experiments.runs.limits import Limit, LimitCaveats
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, result_in
 from consensus_bench.experiments.runs.provenance import code_state
@@ -80,6 +81,7 @@ def run_scenario(
     scenario = setup.scenario
     identity = scenario.identity()
     warn_of(ignored_settings(setup).values())
+    warn_of_database(setup)
 
     def save_and_do(parts: Checkpoints[R]) -> Done:
         saved = {**(extra_keys or {}), **with_chosen(scenario)}

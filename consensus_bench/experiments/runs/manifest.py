@@ -19,6 +19,7 @@ from consensus_bench.experiments.config.roles import combined, why_missing
 from consensus_bench.experiments.config.run_list import Run, conflict_levels, load_levels
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.plausibility import jitter_cv
+from consensus_bench.experiments.runs.etcd_database import warn_of_database
 from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.provenance import trace_manifest
 from consensus_bench.experiments.runs.run_folder import RunFolder
@@ -177,7 +178,7 @@ def _roles(setup: Setup) -> dict[str, Any]:
 def manifest_settings(setup: Setup, diagnoses: Iterable[Diagnosis] = ()) -> dict[str, Any]:
     """Return the settings for a manifest, including those that were chosen automatically."""
     scenario = setup.scenario
-    ignored = [*ignored_settings(setup).values(), *setup.warnings]
+    ignored = [*ignored_settings(setup).values(), *setup.warnings, *warn_of_database(setup)]
     return {
         "seeds": scenario.seeds,
         **_protocol_settings(setup),

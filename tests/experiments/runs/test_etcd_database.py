@@ -59,6 +59,7 @@ def test_every_command_withholds_the_same_limit(command, tmp_path):
     else:
         result = consensus_bench.study(**given, **SHORT, vary={"profile.fsync_ms": [1, 25]})
     assert [each.verdict for each in result.limits] == ["inconclusive", "passed"]
+    assert DATABASE_DOUBT.fact in [note.fact for note in result.notes]
     assert result.exit_status == 3
 
 
