@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 import consensus_bench
-from consensus_bench.cli import cli
+from consensus_bench.cli import group
 from consensus_bench.experiments.failover.tables import MEASUREMENTS
 from consensus_bench.experiments.runs.limits import Limit, verdicts
 from consensus_bench.report.failover.timeline import timeline_of
@@ -85,6 +85,6 @@ def test_a_study_sees_the_outage_of_writes_at_the_faulty_replica(tmp_path):
     ],
 )
 def test_other_commands_print_their_scores_as_json(command, column, tmp_path):
-    done = CliRunner().invoke(cli, [*command.split(), "--jobs", "1", "--json", "--out", str(tmp_path)])
+    done = CliRunner().invoke(group, [*command.split(), "--jobs", "1", "--json", "--out", str(tmp_path)])
     [row] = json.loads(done.stdout)["scores"]
     assert row[column] == consensus_bench.load(tmp_path).scores.loc[row["protocol"], column] > 0
