@@ -25,6 +25,10 @@ from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.experiments.runs.steady_state import lead_into_load
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.grid import setups
+from consensus_bench.experiments.throughput.causes import Cost
+from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.report.answers.bottlenecks import short_causes, short_limits
+from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum
 from consensus_bench.report.common.setup.conditions import run_lines
 from consensus_bench.simulation.workload import Workload, operations
 from consensus_bench.simulation.world import Settings, World
@@ -153,6 +157,19 @@ def test_shares_agree_with_the_same_traffic_from_zones(tmp_path: Path) -> None:
     assert maximum(tmp_path / "shares", "Virginia=6,Oregon,Dublin,Tokyo,Singapore") == approx(by_zones, rel=0.05)
 
 
+@pytest.mark.parametrize(("data", "expected"), [(UNEVEN, True), (THREE, False)])
+def test_quiet_replicas_need_a_timeout_to_fill_their_batches(data: dict[str, Any], expected: bool) -> None:
+    searches = scorecard_searches(prepare(make_scenario(data | {"protocols": ["epaxos"]})))
+    assert {each.needs_batch_timeout for each in searches if each.batch_size > 1} == {expected}
+
+
+def test_a_bottleneck_names_its_site() -> None:
+    limit = {"resource": "CPU", "site": "busy", "cost": Cost(bottleneck_us_per_op=120)}
+    maxima = {"epaxos": ExplainedMaximum(capacity=None, **limit)}
+    for sentences in (short_causes, short_limits):
+        assert "BUSY" in sentences(maxima, named=str.upper)[0]
+
+
 def sized(**given: Any) -> Scenario:
     return Source({}).settings(Scenario, {**UNEVEN, "rate": 100, **given})
 
@@ -183,6 +200,7 @@ def test_a_limit_lengthens_only_what_the_shares_have_thinned(given: dict[str, An
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_study_decides_a_limit_at_its_quietest_site(tmp_path: Path) -> None:
     settings = {"rate": 40, "runs": 1, "limits": ["p99_ms=400"], "jobs": 1}
     result = consensus_bench.study(**UNEVEN, vary={"size": [16]}, out=tmp_path, **settings)
