@@ -5,6 +5,7 @@ import re
 
 import consensus_bench
 from consensus_bench.api.kinds import kind_at
+from consensus_bench.report.answers.real_code import EPAXOS_CAVEATS
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.readers import kind_of
 
@@ -19,6 +20,11 @@ CHARTS = {"distribution": "latency", "throughput": "throughput", "failover": "fa
 def plain(text):
     """Drop what differs between formats: tags, escapes and white space."""
     return re.sub(r"[\s\\]", "", html.unescape(re.sub(r"</?\w[^>]*>", "", text)))
+
+
+def essence(sentence):
+    """The plain text that every output must have. A scorecard joins the caveats on EPaxos into one sentence."""
+    return plain(EPAXOS_CAVEATS.get(sentence, sentence))
 
 
 def captions(run):
@@ -62,5 +68,5 @@ def lost_notes(folder, terminal, reports):
         problems += [f"the caption of {name} has the flag {flag}" for flag in FLAG.findall(text)]
     for name, text, expected in outputs:
         shown = plain(text)
-        problems += [f"{name} lacks: {each}" for each in expected if plain(each) not in shown]
+        problems += [f"{name} lacks: {each}" for each in expected if essence(each) not in shown]
     return problems

@@ -137,6 +137,8 @@ def test_runs_and_their_seeds() -> None:
         ("compare --seeds 3,4 --reads 0.25 --sweep-seeds 2", {"seeds": "3,4", "reads": 0.25, "sweep_seeds": 2}),
         ("failover --trials 3", {"seeds": "3"}),
         ("elections --trials 9 --servers 3", {"trials": "9", "servers": 3}),
+        ("elections --nodes 3", {"servers": 3}),
+        ("compare --regions a,b,c --latency-matrix rtt.csv", {"sites": "a,b,c", "topology": "rtt.csv"}),
         ("explore raft --walks 5", {"runs": 5}),
         ("liveness --ballots 2", {"rounds": 2}),
         ("plan --users Tokyo --reads 50", {"read_percent": 50.0}),

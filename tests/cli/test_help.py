@@ -37,6 +37,10 @@ def test_the_short_help_offers_reads_with_the_way_to_serve_them(command):
     assert {"--read-percent", "--read-by"} <= {*re.findall(r"^  (--[\w-]+)", help_of(command, "-h"), re.MULTILINE)}
 
 
+def test_the_short_help_has_the_flags_of_the_tutorial():
+    assert {"--rate", "--leader"} <= {*re.findall(r"^  (--[\w-]+)", help_of("compare", "-h"), re.MULTILINE)}
+
+
 def test_only_topology_describes_the_flags_of_a_table():
     description = Scenario.setting("table_unit").help
     assert [command for command in COMMANDS if description in help_of(command, "--help")] == ["topology"]

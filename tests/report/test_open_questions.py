@@ -104,6 +104,14 @@ def test_a_tie_in_downtime_says_if_its_tails_were_not_compared(ours, theirs, exp
     assert advice(open_in_downtime(decide_downtime({"a": ours, "b": theirs}, spread_ms=1000))) == expected
 
 
+@pytest.mark.parametrize("count", [4, 40])
+def test_an_open_question_names_only_the_protocols_that_it_is_about(count):
+    trials = {"A": spread_over(count, 1000, 2000), "B": spread_over(count, 1010, 2010), "C": [0] * 10}
+    decision = decide_downtime(trials, spread_ms=1000)
+    [note] = open_in_downtime(decision)
+    assert (decision.winners, [name for name in trials if name in note]) == (("C",), ["A", "B"])
+
+
 def test_the_advice_on_a_tail_follows_the_trials_of_those_that_tie():
     trials = {"a": [*spread_over(97, 1000, 1400), *[3000] * 3], "b": spread_over(100, 1000, 1400), "c": [0] * 10}
     assert advice(open_in_downtime(decide_downtime(trials, spread_ms=1000))) == ["raise --runs."]

@@ -17,7 +17,7 @@ _SHOWN: Final = {
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
     "split-votes": ("Mean latency before",),
     "stale-replica": ("Mean latency before",),
-    "leaderless": ("is faster overall", "estimated maximum"),
+    "leaderless": ("EPaxos is faster", "estimated maximum"),
 }
 """A phrase of each paragraph of the output that the page shows."""
 _ROWS: Final = {

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Iterable, Sequence
+
 from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.answers.answer import names_of
 from consensus_bench.report.common.notes import Note, open_question
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.latency import tail_name
@@ -28,8 +32,18 @@ def open_in_latency(manifest: Manifest, decision: Decision, where: str = "") -> 
 
 
 def open_in_downtime(decision: Decision, tail_flag: str = f"--runs {TRIALS_FOR_P95}") -> tuple[Note, ...]:
-    """Say if the trials were too few for the medians, or for the tails of those that tie."""
-    if decision.undecided in ("tail", "long outages"):
-        flag = tail_flag if decision.undecided == "tail" else "--runs"
-        return (open_question("trials", "compare the long outages", flag),)
-    return (open_question("trials", "rank the downtimes"),) if decision.undecided else ()
+    """Name the protocols whose trials were too few for their medians or, in a tie, for their tails."""
+    if not decision.undecided:
+        return ()
+    if decision.undecided == "order":
+        tiers = [tier for tier in decision.unclear if decision.outcomes.keys().isdisjoint(tier)]
+        return (open_question("trials", f"rank {_rivals(tiers)}"),)
+
+    down = {name for name, ms in decision.values["median"].items() if 0 < ms < math.inf} - decision.outcomes.keys()
+    tied = _rivals([name for name in tier if name in down] for tier in decision.tiers)
+    flag = tail_flag if decision.undecided == "tail" else "--runs"
+    return (open_question("trials", f"compare the tails of {tied}", flag),)
+
+
+def _rivals(tiers: Iterable[Sequence[str]]) -> str:
+    return ", or ".join(names_of(tier) for tier in tiers if len(tier) > 1)

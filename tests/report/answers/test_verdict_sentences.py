@@ -143,7 +143,7 @@ def test_a_verdict_on_throughput(decision, text):
 
 def test_a_verdict_on_throughput_names_its_conditions():
     decision = throughput(180, 100, 90)
-    assert lone_leader_verdict(decision) == "a sustains 1.8× as much as a leader that does all the batching."
+    assert lone_leader_verdict(decision) == "Without batching by followers, a sustains 1.8× as much as a leader."
     assert target_verdict(decision) == "With these options, a meets the target at the highest load."
     assert target_verdict(throughput(100, 100)) == maximum_verdict(throughput(100, 100))
     conditions = [batching_condition(sizes) for sizes in ([1, 1], [1, 100], [None])]
@@ -162,9 +162,9 @@ def downtime(*times, trials=9, left_out=()):
 @pytest.mark.parametrize(
     ("decision", "text"),
     [
-        (downtime(0, 1800), "Only a serves through a crash, but it stalls on the key."),
-        (downtime(0, 0, 1800), "Only a and b serve through a crash, but they stall on the key."),
-        (downtime(0), "After a crash, a has no downtime, but it stalls on the key."),
+        (downtime(0, 1800), "Only a serves through a crash, except on the key."),
+        (downtime(0, 0, 1800), "Only a and b serve through a crash, except on the key."),
+        (downtime(0), "After a crash, a has no downtime, except on the key."),
         (downtime(1000, 1800), "After a crash, a has the shortest downtime, 1.0 s."),
         (downtime(1800, 1880), "After a crash, a and b tie at 1.8 to 1.9 s."),
         (downtime(1000, 1400, trials=1), "After a crash, a and b are down for 1.0 to 1.4 s."),

@@ -104,7 +104,7 @@ def test_the_row_and_the_verdict_come_from_the_trials_with_the_workload(outages,
     rows = rows_on(run, "failover")
     assert rows[SURVIVING_SITES].values["epaxos"] == median_ms and not {SURVIVING, OWN_WORKLOAD} & rows.keys()
     _, cells = rows["failover_surviving_sites_p95_ms"].pair
-    assert f"{outages if median_ms else 9 - outages} of 9" in cells["epaxos"]
+    assert (f"{outages} of 9" if outages else "9 crashes") in cells["epaxos"]
     assert sorted(run.downtimes().query("protocol == 'epaxos'")["downtime_ms"]) == sorted(loaded["epaxos"])
     assert run.scores.loc["epaxos", [SURVIVING, SURVIVING_SITES]].tolist() == [0, median_ms]
 

@@ -32,16 +32,18 @@ def answer_and_rows(run):
     return maximum_answer(run), {row.label.strip(): row.leaders for row in _throughput(run)}
 
 
-def test_the_default_states_the_lead_over_a_leader_that_batches_alone():
+def test_the_default_states_the_tie_and_then_the_lead_over_a_leader_that_batches_alone():
     answer, rows = answer_and_rows(scaled())
     assert (answer.decision.kind, answer.winners) == (DEPENDS, ())
-    assert re.findall(r"[\d.]+×", answer.text) == [f"{89_422 / 47_561:.1f}×"]
-    assert re.findall(r"(\d+) µs", answer.causes[0]) == ["21", "11"]
-    assert "unless followers batch" in answer.text and not answer.exceptions
+    best_ops = scaled().capacity.groupby("protocol")["max_throughput_ops"].max()
+    assert re.findall(r"(\d+)k/s", answer.text) == [f"{ops / 1000:.0f}" for ops in (best_ops.min(), best_ops.max())]
+    assert re.findall(r"[\d.]+×", answer.causes[0]) == [f"{89_422 / 47_561:.1f}×"]
+    assert re.findall(r"(\d+) µs", answer.causes[1]) == ["21", "11"]
+    assert "every replica batches" in answer.text and not answer.exceptions
     assert rows == {
         "without batching": (),
-        "batched, clients at the leader": ("epaxos",),
-        "best options: followers batch too": (),
+        "batching, but not by followers": ("epaxos",),
+        "at best: every replica batches": (),
     }
 
 
@@ -49,40 +51,42 @@ def test_the_default_states_the_lead_over_a_leader_that_batches_alone():
 @pytest.mark.parametrize(
     ("configured", "labels"),
     [
-        ("forwarded", ["as configured: followers batch too", "batched, clients at the leader"]),
-        ("batched", ["batched, clients at the leader"]),
+        ("forwarded", ["as given: every replica batches", "batching, but not by followers"]),
+        ("batched", ["batching, but not by followers"]),
     ],
 )
 def test_a_user_who_batches_sees_whether_followers_do(configured, labels):
     _, rows = answer_and_rows(scaled(configured))
-    assert [*rows] == [*labels, "best options: followers batch too"]
+    assert [*rows] == [*labels, "at best: every replica batches"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("factors", "kind", "opening", "ending", "led_rows"),
+    ("factors", "kind", "opening", "led_rows"),
     [
-        ({"tuned": 2}, "win", "EPaxos has", "", ["with batching"]),
-        ({"batched": 0.55}, "tie", "Multi-Paxos, Raft and EPaxos tie", "", []),
-        ({"batched": 0.55, "thrifty": 2}, DEPENDS, "With thrifty", "with batching", ["unbatched, thrifty quorums"]),
-        (
-            {"batched": 0.55, "unbatched": 2},
-            DEPENDS,
-            "Without batching",
-            "with batching or thrifty",
-            ["without batching"],
-        ),
-        ({"forwarded": 0.5}, DEPENDS, "EPaxos sustains", "with the best", ["batched, clients at the leader"]),
+        ({"tuned": 2}, "win", "EPaxos has", ["with batching"]),
+        ({"batched": 0.55}, "tie", "Multi-Paxos, Raft and EPaxos tie", []),
+        ({"batched": 0.55, "thrifty": 2}, DEPENDS, "With thrifty", ["unbatched, thrifty quorums"]),
+        ({"batched": 0.55, "unbatched": 2}, DEPENDS, "Without batching", ["without batching"]),
+        ({"forwarded": 0.5}, DEPENDS, "Without batching by followers", ["batching, but not by followers"]),
     ],
 )
-def test_only_the_row_with_the_stated_lead_is_added(factors, kind, opening, ending, led_rows):
+def test_only_the_row_with_the_stated_lead_is_added(factors, kind, opening, led_rows):
     answer, rows = answer_and_rows(scaled(**factors))
     assert answer.decision.kind == kind
-    lead, _, exception = answer.text.partition("; ")
-    assert lead.startswith(opening) and exception.startswith(ending)
-    assert bool(exception) == bool(ending) and not answer.exceptions
+    lead = answer.causes[0] if kind == DEPENDS else answer.text
+    assert lead.startswith(opening) and not answer.exceptions
+    assert (" tie" in answer.text) == (kind != "win")
     assert [label for label in rows if rows[label]] == led_rows
     assert len(rows) == len({"without batching", *led_rows} - {"with batching"}) + 1
+
+
+@pytest.mark.slow
+def test_best_values_that_are_far_apart_are_no_tie():
+    run = scaled(tuned=1.4)
+    run.capacity.loc[run.capacity["variant"] == "tuned", "low_ops"] *= 0.7
+    answer, _ = answer_and_rows(run)
+    assert answer.decision.kind == DEPENDS and " tie" not in answer.text
 
 
 @pytest.mark.slow
