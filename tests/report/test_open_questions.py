@@ -9,6 +9,7 @@ import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.open_questions import open_in_downtime, open_in_latency
 from consensus_bench.report.answers.saturation import RESOURCE_NAMES, full_resources
+from consensus_bench.report.failover.conclusions import rough_medians
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency, tail_name
 
@@ -127,19 +128,25 @@ def test_an_outage_under_all_protocols_makes_no_tie_of_unlike_medians(median_ms,
 
 
 @pytest.mark.parametrize(
-    ("precision", "conflict", "count"), [(0, 25, 0), (30, 2, 0), (30, 25, 1), (1, 2, 1), (1, 25, 2)]
+    ("precision", "conflict", "base_ms", "count", "in_details"),
+    [(0, 25, 0, 0, 0), (30, 2, 0, 0, 0), (30, 25, 0, 1, 0), (1, 2, 0, 0, 1), (1, 2, 9000, 1, 0), (1, 25, 9000, 2, 0)],
 )
-def test_an_exhausted_budget_of_trials_has_a_note_for_each_open_question(tmp_path, precision, conflict, count):
+def test_an_exhausted_budget_of_trials_has_a_note_for_each_open_question(
+    tmp_path, precision, conflict, base_ms, count, in_details
+):
+    """The same spread around a longer downtime gets no ~ in the table, so its note stays on the screen."""
+
     def few_trials(tables):
         rows = tables["failover"].query("seed % 3 == 0")
         is_leaderless = rows["protocol"].eq("epaxos")
         tables["failover"] = rows.assign(key_stall_ms=pd.Series(0.0, rows.index).where(is_leaderless))
-        tables["failover"]["downtime_ms"] += 20 * rows["seed"] * ~is_leaderless
+        tables["failover"]["downtime_ms"] += (base_ms + 20 * rows["seed"]) * ~is_leaderless
 
     sources = (known.failover, known.outages, known.faults, known.timeline)
     changes = {"scenario": {"precision": precision}, "workload": {"conflict": conflict}}
     run = known.write(tmp_path, sources, few_trials, kind="failover", **changes)
     assert advice([note for note in run.notes if "--runs" in note.advice]) == ["raise --runs."] * count
+    assert len(rough_medians(run, run.faults[0], are_marked=True)) == in_details
 
 
 @pytest.mark.parametrize("resource", RESOURCE_NAMES)
