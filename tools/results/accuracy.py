@@ -111,7 +111,7 @@ def _hashicorp(blind: bool) -> list[str]:
     return [
         "[hashicorp/raft](#hashicorpraft)" if blind else "hashicorp/raft",
         "In virtual time",
-        "In part: the round trips and timeouts were new" if blind else "No",
+        "In part: the model was developed on other round trips and timeouts" if blind else "No",
         "p50: " + error_cell(errors["Latency"]),
         "p50, p90: " + error_cell(errors["Failover"]),
         error_cell(errors["Throughput"], "bound by the entries in flight"),
@@ -187,7 +187,7 @@ def _independent_failover() -> Iterator[Sequence[str]]:
         values = [value for value in measured if value.case.startswith(start)]
         errors = error_cell(value.deviation for value in values)
         if any(value.measure.startswith("stalled_percent") for value in values):
-            blind = "Yes; one statistic changed afterwards"
+            blind = "Yes, but one case's statistic was chosen after seeing its error"
             yield [system, "In virtual time", blind, "", f"p50, share of crashes that stall a site: {errors}", ""]
         else:
             yield [system, "In virtual time", "Yes", "", f"p50: {errors}", ""]
