@@ -129,12 +129,12 @@ def test_an_outage_under_all_protocols_makes_no_tie_of_unlike_medians(median_ms,
 
 @pytest.mark.parametrize(
     ("precision", "conflict", "base_ms", "count", "in_details"),
-    [(0, 25, 0, 0, 0), (30, 2, 0, 0, 0), (30, 25, 0, 1, 0), (1, 2, 0, 0, 1), (1, 2, 9000, 1, 0), (1, 25, 9000, 2, 0)],
+    [(0, 25, 0, 0, 0), (30, 2, 0, 0, 0), (30, 25, 0, 1, 0), (1, 2, 0, 0, 1), (1, 2, 9000, 1, 1), (1, 25, 9000, 2, 1)],
 )
 def test_an_exhausted_budget_of_trials_has_a_note_for_each_open_question(
     tmp_path, precision, conflict, base_ms, count, in_details
 ):
-    """The same spread around a longer downtime gets no ~ in the table, so its note stays on the screen."""
+    """With the longer downtime, the median of Raft loses its ~, so its note stays on the screen."""
 
     def few_trials(tables):
         rows = tables["failover"].query("seed % 3 == 0")
