@@ -10,6 +10,18 @@ from pathlib import Path
 from consensus_bench.contract.errors import ConfigError
 
 
+def path_exists(path: Path) -> bool:
+    """Whether ``path`` exists. Raises ``OSError`` if that is unknown, as in a folder that the user may not enter.
+
+    From Python 3.14 on, ``Path.exists`` hides such errors.
+    """
+    try:
+        path.stat()
+    except (FileNotFoundError, NotADirectoryError, ValueError):
+        return False
+    return True
+
+
 def read_text(path: Path, expected: str) -> str:
     """Read a text file and normalize its line endings. Accepts UTF-8, UTF-16 with a byte-order mark, and gzip.
 

@@ -23,6 +23,7 @@ from uuid import uuid4
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.files import path_exists
 from consensus_bench.contract.signatures import has_signature, is_trace, output_kind
 
 CHECKSUMS: Final = ".consensus-bench.sums"
@@ -78,7 +79,7 @@ def check_trace_output(path: Path) -> None:
         _check_folder(path.parent)
         if os.path.lexists(path) and not is_trace(path):
             raise ConfigError(f"{path}: exists and is not a consensus-bench trace; move it or choose another name")
-        if path.exists():
+        if path_exists(path):
             trace = path.resolve()  # writing follows a link
             _check_owner(trace, trace.parents)
 
@@ -184,7 +185,7 @@ def _is_generated(folder: Path, name: str, known: Mapping[str, list[str]]) -> bo
 
 
 def _check_folder(folder: Path) -> None:
-    nearest = next(path for path in (folder, *folder.parents) if path.exists() or path.is_symlink())
+    nearest = next(path for path in (folder, *folder.parents) if path.is_symlink() or path_exists(path))
     if not nearest.is_dir():
         problem = "is a file" if nearest == folder else f"cannot be written: {nearest} is a file"
         raise ConfigError(f"out '{folder}': {problem}; expected a folder")

@@ -15,6 +15,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, HandOver, Message, Snapshot, user_code
 from consensus_bench.contract.errors import HostError
+from consensus_bench.contract.files import path_exists
 from consensus_bench.contract.replica import Implementation
 from consensus_bench.contract.values import handler_name
 from consensus_bench.hosted.build import SOURCES, Recipe, built, manifest_of
@@ -105,7 +106,7 @@ def _find(spec: str) -> type[Hosted]:
         program = _path(spec.removeprefix("exec:"))
         if pinned := user_code.pinned_program(spec):
             return _users(spec, program, pinned)
-        if not program.is_file():
+        if not (path_exists(program) and program.is_file()):
             raise ConfigError(f"protocol '{spec}': there is no file {spec.removeprefix('exec:')}")
         if not os.access(program, os.R_OK if program.suffix == ".py" else os.R_OK | os.X_OK):
             raise ConfigError(f"protocol '{spec}': the file must be readable and executable: use chmod +rx")
@@ -115,7 +116,7 @@ def _find(spec: str) -> type[Hosted]:
         return _shipped(spec, None)
     checkout = _path(wanted)
     manifest = manifest_of(name.removeprefix("lib-"))
-    if not (wanted and (checkout / manifest).is_file()):
+    if not (wanted and path_exists(checkout / manifest) and (checkout / manifest).is_file()):
         raise ConfigError(f"protocol '{spec}': expected a version such as 1.2.3, or a folder with {manifest}")
     return _shipped(spec, checkout)
 
