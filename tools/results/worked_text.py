@@ -13,6 +13,7 @@ from tools.results.worked_commands import COMMANDS, FOLDER, PAGES
 _SHOWN: Final = {
     "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop", "silent server"),
     "etcd-maximum": ("Max throughput:\nsites",),
+    "uneven-load": ("Max throughput:\nshare",),
     "etcd-crash": ("Mean latency before",),
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
     "split-votes": ("Mean latency before",),
