@@ -24,6 +24,10 @@ SETTINGS = {  # by the last release that had the former default
         "cost of sending": {**_SMALL, "duration": 2},
         "low rate": {"protocols": ["raft"], "runs": 1, "rate": 5},
     },
+    "0.13.0": {
+        "shares": {"protocols": ["raft"], "runs": 1, "client_sites": ["Virginia=3", "Tokyo"], "rate": 50,
+                   "duration": 2},
+    },
 }  # fmt: skip
 DESIGN = {"compare": {"no_sweeps": True}, "study": {"vary": {"conflict": [2]}}}
 

@@ -22,6 +22,7 @@ ROWS = {  # what a row changes, with its former and its current value
     "best leader": (lambda setup: setup.leader_site, "us-east-2", "eu-west-1"),
     "cost of sending": (lambda setup: (setup.profile.receive_us, setup.profile.send_us), (12.5, 0.5), (6.5, 6.5)),
     "low rate": (lambda setup: setup.scenario.duration > 16, False, True),
+    "shares": (lambda setup: setup.geography.loads, (), (1.5, 0.5)),
 }
 RELEASE = {row: release for release, rows in SETTINGS.items() for row in rows}
 FORMS = ("saved", "handwritten", "current")
