@@ -42,7 +42,7 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
     docs/faults.md lists them all. In a leaderless protocol, "leader" means the replica at the site where the other
     protocols have their leader.
 
-    SCENARIO is a TOML file of settings (docs/scenarios.md). Flags override the file.
+    SCENARIO is a TOML file of settings (docs/scenarios.md). Flags override it.
 
     \b
     consensus-bench failover
