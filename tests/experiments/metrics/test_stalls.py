@@ -70,6 +70,22 @@ def test_a_stall_in_the_warm_up_hides_no_overload_from_a_search(stall):
     assert backlog(writes(committed), Window(4000 * MS, 10_000 * MS)).grows
 
 
+@pytest.mark.slow
+def test_quick_lease_reads_in_the_warm_up_hide_no_overload_from_a_search():
+    """The leader's CPU serves about 1,400 ops/s. Its own reads take 1 ms until the queue builds."""
+    settings = {
+        "protocols": ["raft"],
+        "topology": "gcp-2019",
+        "sites": ["us-east1", "europe-west1", "asia-east1"],
+        "options": {"raft": {"thrifty": True, "reads": "lease"}},
+        "profile": {"receive_us": 300, "execute_us": 500},
+        "workload": {"rate": 1600, "reads": 0.5},
+    }
+    setup = prepare(make_scenario(settings | {"warmup": 1.3, "duration": 2.8, "load_rates": []}))
+    _, table = measure(next(each for each in plan(setup) if each.purpose == "main"))
+    assert backlog(table, Window(1300 * MS, 2800 * MS)).grows
+
+
 def test_an_earlier_outage_of_some_clients_is_no_saturation():
     committed = DUE + 2 * MS
     committed[::3] = stalled(committed[::3], 0, 4100)
@@ -103,6 +119,13 @@ def test_saturation_is_recognized_although_clients_retry():
 def test_committed_operations_that_starve_are_unbounded():
     committed = DUE + 2 * MS
     assert summary(writes(committed, stalled(committed, 6000, 10_005))).mean_ms == math.inf
+
+
+@pytest.mark.parametrize(("lost_ms", "is_only_a_stall"), [(500, True), (9000, False)])
+def test_a_lost_request_counts_only_after_the_warm_up(lost_ms, is_only_a_stall):
+    committed = stalled(DUE + 2 * MS, 3000, 6000)
+    committed[DUE.searchsorted(lost_ms * MS)] = NEVER
+    assert with_stalls(Window(1000 * MS, 10_000 * MS), writes(committed)).stalled is is_only_a_stall
 
 
 def test_an_outage_that_never_ends_is_unbounded():
