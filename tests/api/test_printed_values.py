@@ -81,6 +81,11 @@ def test_a_study_sees_the_outage_of_writes_at_the_faulty_replica(tmp_path):
     [
         ("compare --protocols raft --clients 1 --runs 1 --duration 3 --no-sweeps --no-report", "execute_mean_ms"),
         ("elections --protocol raft --runs 5 --no-report", "p50_ms"),
+        pytest.param(
+            "throughput --protocols raft --set profile.execute_us=5000 --no-sweeps --no-report",
+            "max_throughput_ops",
+            marks=pytest.mark.xslow,
+        ),
         ("soak raft --runs 1", "runs"),
     ],
 )

@@ -407,3 +407,11 @@ def test_only_a_load_that_was_measured_wrongly_is_not_judged(tmp_path, kind, bas
     if "probe_ops" in changes:
         pd.read_csv(after / "failover.csv").assign(**changes).to_csv(after / "failover.csv", index=False)
     assert (column in corrected_between(before, after, kind)) == is_corrected
+
+
+@pytest.mark.slow
+def test_the_json_has_the_scores_of_a_change(tmp_path: Path) -> None:
+    before = run_folder.write(tmp_path / "before", seeds=4)
+    _, output = diff(str(before), scaled(tmp_path, "throughput_ops", [0.5] * 4), "--json")
+    [row] = json.loads(output)["scores"]
+    assert (row["protocol"], row["measure"], row["ratio"]) == ("raft", "throughput_ops", pytest.approx(0.5))
