@@ -25,8 +25,10 @@ from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.experiments.runs.steady_state import lead_into_load
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.grid import setups
+from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.causes import Cost
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.inputs.notices import warn_once
 from consensus_bench.report.answers.bottlenecks import short_causes, short_limits
 from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum
 from consensus_bench.report.common.setup.conditions import run_lines
@@ -205,6 +207,21 @@ def test_a_study_decides_a_limit_at_its_quietest_site(tmp_path: Path) -> None:
     settings = {"rate": 40, "runs": 1, "limits": ["p99_ms=400"], "jobs": 1}
     result = consensus_bench.study(**UNEVEN, vary={"size": [16]}, out=tmp_path, **settings)
     assert [each.verdict for each in result.limits] == ["passed"]
+
+
+@pytest.mark.parametrize(("version", "warnings"), [(12, 1), (13, 0)])
+def test_a_study_warns_if_its_varied_share_leaves_the_loads_equal(version: int, warnings: int) -> None:
+    study = prepare_study(UNEVEN | {"version": version, "seeds": 1, "vary": {"share.Oregon": [60]}})
+    assert sum("equal_loads" in each for each in study.ignored) == warnings
+
+
+@pytest.mark.parametrize(("sizes", "warnings"), [([1, 100], 0), ([1], 1)])
+def test_a_study_warns_of_a_batch_timeout_only_if_it_never_batches(
+    sizes: list[int], warnings: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    warn_once.cache_clear()
+    prepare_study(THREE | {"seeds": 1, "options": {"*": {"batch_ms": 20}}, "vary": {"batch_size": sizes}})
+    assert caplog.text.count("batch_ms") == warnings
 
 
 def test_a_study_varies_one_sites_percentage() -> None:

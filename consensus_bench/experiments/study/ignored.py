@@ -6,9 +6,11 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.ignored import not_used_by
 from consensus_bench.experiments.study.grid import NO_SWEEPS, has_local_reads
 from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.experiments.study.varied_shares import site_of_share
 
 
 def ignored_in_study(
@@ -31,6 +33,10 @@ def ignored_in_study(
     ]
     sweeps = [key for key in NO_SWEEPS if study.get(key) and study[key] != "auto"]
     sentences += [not_used_by(StudyOptions.command, StudyOptions.declared()[key]) for key in sweeps]
+
+    if table_at(study, "workload").get("equal_loads") is True:  # a scenario of version 12 may imply it
+        remedy = "add --set workload.equal_loads=false"
+        sentences += [f"{key} has no effect on the sites' loads; {remedy}" for key in varied if site_of_share(key)]
     return list(dict.fromkeys(sentences))
 
 
