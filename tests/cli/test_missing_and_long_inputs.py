@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import logging
 import shutil
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -47,6 +49,26 @@ def test_the_repeat_has_the_same_latencies(shared: Path, tmp_path: Path) -> None
     assert again.latencies().equals(consensus_bench.load(shared).latencies())
     with pytest.raises(ConfigError, match="topology"):  # it would overwrite the only copy of the matrix
         consensus_bench.compare(copy / "scenario.toml", jobs=1, out=copy)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@pytest.mark.parametrize("vary", [{"size": [16, 32]}, {"zone_rtt_ms": [1, 2]}])
+def test_a_study_repeats_without_its_table_unless_the_round_trips_vary(vary: Any, tmp_path: Path) -> None:
+    table = tmp_path / "rtt.csv"
+    table.write_text(ONE_WAY_US)
+    first = consensus_bench.study(
+        vary, topology=str(table), table={"unit": "us", "latency": "one-way"}, client_sites=["Dublin:2", "fir"],
+        protocols=["raft"], rate=40, runs=1, duration=2, jobs=1, out=tmp_path / "first",
+    )  # fmt: skip
+    table.unlink()
+
+    repeat = partial(consensus_bench.study, scenario=first.folder / "scenario.toml", jobs=1, out=tmp_path / "again")
+    if "size" in vary:
+        assert list(repeat().scores["execute_mean_ms"]) == list(first.scores["execute_mean_ms"])
+    else:
+        with pytest.raises(ConfigError, match=r"rtt\.csv"):
+            repeat()
 
 
 def test_a_mistyped_table_is_not_replaced(shared: Path, tmp_path: Path) -> None:
