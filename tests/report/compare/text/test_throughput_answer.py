@@ -51,7 +51,7 @@ def test_the_default_states_the_tie_and_then_the_lead_over_a_leader_that_batches
 @pytest.mark.parametrize(
     ("configured", "labels"),
     [
-        ("forwarded", ["as given: every replica batches", "batching, but not by followers"]),
+        ("forwarded", ["as configured: every replica batches", "batching, but not by followers"]),
         ("batched", ["batching, but not by followers"]),
     ],
 )
@@ -65,7 +65,7 @@ def test_a_user_who_batches_sees_whether_followers_do(configured, labels):
     ("factors", "kind", "opening", "led_rows"),
     [
         ({"tuned": 2}, "win", "EPaxos has", ["with batching"]),
-        ({"batched": 0.55}, "tie", "Multi-Paxos, Raft and EPaxos tie", []),
+        ({"batched": 0.55}, "tie", "The protocols tie", []),
         ({"batched": 0.55, "thrifty": 2}, DEPENDS, "With thrifty", ["unbatched, thrifty quorums"]),
         ({"batched": 0.55, "unbatched": 2}, DEPENDS, "Without batching", ["without batching"]),
         ({"forwarded": 0.5}, DEPENDS, "Without batching by followers", ["batching, but not by followers"]),
