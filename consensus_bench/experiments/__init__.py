@@ -20,5 +20,5 @@ One comparison (comparison/run.py):
    comparison/schedule.py adds the runs behind the scorecard's other rows.
 2. runs/runner.py executes them in a process pool. runs/checkpoints.py keeps each result, so that a command can resume.
 3. runs/measure.py simulates a run, checks its safety, and summarizes its operations with metrics/.
-4. comparison/table_writer.py and manifest_entries.py fill the folder, which is all that a report reads.
+4. comparison/table_writer.py and comparison/manifest_entries.py fill the folder, which is all that a report reads.
 """

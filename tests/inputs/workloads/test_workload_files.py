@@ -135,7 +135,7 @@ def test_a_scenario_finds_its_workload_file_and_round_trips(text):
     scenario = load_scenario(Path("sub/s.toml"))
     Path("saved.toml").write_text(scenario_toml(scenario.identity()))
     assert load_scenario(Path("saved.toml")) == scenario
-    overridden = merged(make_scenario({}).identity(), {"workload": {"preset": "sub/load"}})
+    overridden = merged(make_scenario({}).identity(), {"workload": {"preset": "sub/load", "equal_loads": True}})
     assert make_scenario(overridden).workload == scenario.workload
 
 
