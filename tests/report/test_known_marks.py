@@ -39,12 +39,13 @@ def test_a_bottleneck_that_the_load_sweep_changes_is_corrected(comparison, earli
     assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == blocks
 
 
-def test_the_detection_is_the_measured_one_even_if_the_stall_began_later(comparison):
+def test_a_detection_that_outlasts_the_downtime_is_not_given_as_its_cause(comparison):
     run = load(comparison.folder)
     trial = {"protocol": "epaxos", "metric": "failover_contended_ms", "downtime_ms": 1700, "detect_ms": 1800}
     others = run.crash_trials[run.crash_trials["metric"] != trial["metric"]]
     run.crash_trials = pd.concat([others, pd.DataFrame([trial])], ignore_index=True)
-    assert "EPaxos 1.8 s" in crash_causes(run)[0]
+    cause = crash_causes(run)[0]
+    assert "1.0 s" in cause and "EPaxos" not in cause
 
 
 def test_a_tail_on_which_the_seeds_disagree_is_marked(tmp_path):
