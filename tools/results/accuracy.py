@@ -188,7 +188,7 @@ def _independent_failover() -> Iterator[Sequence[str]]:
         errors = error_cell(value.deviation for value in values)
         if any(value.measure.startswith("stalled_percent") for value in values):
             blind = "Yes, but one case's statistic was chosen after seeing its error"
-            yield [system, "In virtual time", blind, "", f"p50, share of crashes that stall a site: {errors}", ""]
+            yield [system, "In virtual time", blind, "", f"p50 and the chance of a stall, pooled: {errors}", ""]
         else:
             yield [system, "In virtual time", "Yes", "", f"p50: {errors}", ""]
 
