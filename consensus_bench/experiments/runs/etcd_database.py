@@ -29,7 +29,7 @@ _SLOWER_READS: Final = f"{_NOT_MODELLED}, so real local reads wait for a slow or
 DATABASE_DOUBT: Final = Doubt(_SLOWER_READS, f"{_SLOWER_READS}.")
 
 
-def has_slow_disk(profile: Profile) -> bool:
+def _has_slow_disk(profile: Profile) -> bool:
     """Whether a replica's disk is slower than the default one, or is a measured one, which may stall."""
     disks = [profile, *(profile.at(site) for site, _, _ in profile.sites or ())]
     return any(disk.fsync_percentiles_ms or disk.fsync_ms > find_profile(DEFAULT_PROFILE).fsync_ms for disk in disks)
@@ -39,7 +39,7 @@ def warn_of_database(setup: Setup) -> list[Doubt]:
     """Print and return a warning if etcd serves local reads, beside writes, from a slow or stalled disk."""
     is_local = any(each.spec == ETCD_PRESET and each.options.get("reads") == "local" for each in setup.entries)
     stalls = any(isinstance(each, SlowFsync | StallingDisk) for each in possible_faults(setup.scenario).values())
-    if is_local and 0 < setup.workload.reads < 1 and (stalls or has_slow_disk(setup.profile)):
+    if is_local and 0 < setup.workload.reads < 1 and (stalls or _has_slow_disk(setup.profile)):
         warn_once(_SLOWER_READS)
         return [DATABASE_DOUBT]
     return []

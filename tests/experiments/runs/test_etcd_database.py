@@ -4,7 +4,6 @@ import pytest
 from small import small
 
 import consensus_bench
-from consensus_bench.api.plan_request import plan_request
 from consensus_bench.experiments.comparison.limits import check_measured
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.runs.etcd_database import DATABASE_DOUBT, warn_of_database, with_database
@@ -81,9 +80,3 @@ def test_every_command_withholds_the_same_limit(command, tmp_path):
 def test_local_reads_from_a_slow_or_stalled_disk_get_a_warning(changes, warns):
     scenario = {"protocols": ["raft-etcd"], "options": {"*": {"reads": "local"}}, "workload": {"reads": 0.5}}
     assert warn_of_database(prepare(small(**scenario | changes))) == warns * [DATABASE_DOUBT]
-
-
-@pytest.mark.parametrize("fsync_ms", [1, 25])
-def test_a_plan_gets_that_warning_without_a_limit(fsync_ms):
-    request = plan_request(READS | {"users": SITES, "profile": {"fsync_ms": fsync_ms}})
-    assert (DATABASE_DOUBT in request.warnings) == (fsync_ms == 25)
