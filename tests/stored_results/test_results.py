@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from PIL import Image
 
 from consensus_bench.contract.output import check_output, writing
+from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.runs import runner
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.tasks import Findings
@@ -314,14 +315,20 @@ def test_an_estimate_fails_only_beyond_the_stated_error(real_share, status, tmp_
     assert rows_of(sustained.PAGE)[-1][0].startswith("yes") == (real_share > 0.9), "thrifty EPaxos"
 
 
-def test_no_served_rate_exceeds_its_estimate_by_more_than_the_stated_error() -> None:
+def test_each_batched_maximum_is_within_the_stated_error_of_its_estimate() -> None:
     rows = [row for row in rows_of(sustained.PAGE) if len(row) > 1 and row[-1].startswith(("yes:", "no:"))]
     searches = pd.read_csv(RESULTS / "reference/capacity.csv")
     estimates = {(display_name(each.protocol), each.variant): each.max_throughput_ops for each in searches.itertuples()}
     assert len(rows) == searches.loc[searches["batch_size"] > 1, "max_throughput_ops"].nunique()
-    for protocol, variant, _, *cells in rows:
-        served = max(int(cell.split()[1].replace(",", "")) for cell in cells)
-        assert served == pytest.approx(estimates[protocol, variant.strip("`")], rel=ESTIMATE_ERROR)
+    for protocol, variant, printed, *cells in rows:
+        estimate = estimates[protocol, variant.strip("`")]
+        assert printed == f"{two_digits(estimate):,.0f}"
+        assert [cell.split()[0] for cell in cells] == ["yes:", "no:"]
+
+        served, served_in_overload = (int(cell.split()[1].replace(",", "")) for cell in cells)
+        offered = (1 - ESTIMATE_ERROR) * two_digits(estimate)
+        assert served == pytest.approx(offered, rel=0.005)  # the arrivals are random
+        assert served_in_overload <= (1 + ESTIMATE_ERROR) * estimate
 
 
 @pytest.mark.slow
