@@ -207,6 +207,12 @@ def test_a_failed_check_gives_no_value_and_exit_status_1() -> None:
     assert (result.exit_code, row["simulated"], row["within"]) == (1, None, False)
 
 
+def test_json_has_the_published_and_the_simulated_score() -> None:
+    result = CliRunner().invoke(group, ["reproduce", *write({}), "--json", "--no-report"], catch_exceptions=False)
+    (row,) = json.loads(result.stdout)["scores"]
+    assert (row["published"], row["simulated"]) == (80, 85)
+
+
 def test_a_miss_is_reported_with_its_cause_as_text() -> None:
     names = write({"cause": "x"}, causes={"x": "<b>[/red]"}, tolerance={"latency": 0.01})
     result = CliRunner().invoke(group, ["reproduce", *names, "--out", "out"], catch_exceptions=False)
