@@ -23,6 +23,7 @@ RESOURCES_THAT_LIMIT: Final = {
     "cpu": "CPU", "network_card": "network", "link": "network", "tcp_window": "TCP window", "disk_bandwidth": "disk",
 }  # fmt: skip
 """The fields of ``Usage`` that can limit throughput. Fsync time cannot, because one fsync covers all queued writes."""
+_SENDING: Final = ("network_card", "link", "tcp_window")
 FULL: Final = 0.98
 """A resource counts as fully used at this utilization."""
 OVERLOADED: Final = 1.03
@@ -106,6 +107,19 @@ class Probe(msgspec.Struct, frozen=True):
             extra = (message_factor - 1) * used.message_cpu + (dependency_factor - 1) * used.dependency_cpu
             usage.append(replace(used, cpu=used.cpu + extra))
         return self.utilization / Probe(self.slowdown, replace(self.numbers, usage=usage)).utilization
+
+    def share_factor(self, replica: int) -> float:
+        """Return by what factor the random arrivals have raised the traffic that ``replica`` sends."""
+        return self.numbers.share_factors.get(replica, 1.0)
+
+    def at_expected_shares(self) -> Probe:
+        """Return the probe with the rates that would be as much work if each replica got exactly its share of them."""
+        expected = max(
+            usage.limiting(field) / (self.share_factor(replica) if field in _SENDING else 1.0)
+            for replica, usage in enumerate(self.numbers.usage)
+            for field in RESOURCES_THAT_LIMIT
+        )
+        return Probe(self.slowdown * (self.utilization / expected), self.numbers) if expected else self
 
     @property
     def strands_clients(self) -> bool:

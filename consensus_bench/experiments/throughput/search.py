@@ -107,14 +107,15 @@ def find_capacity(probe_at: ProbeAt, guess: float, ceiling: float, resolution: f
 
 
 def _fills_needed_link(saturated: Probe) -> bool:
-    """Whether a link limits a protocol whose clients wait for every replica."""
+    """Whether a link limits a protocol without a leader. The clients of the other replicas may still be served."""
     is_full = saturated.fullest_link == saturated.utilization >= BUSY
-    return saturated.strands_clients or (is_full and bool(saturated.numbers.must_keep_up))
+    is_leaderless = bool(saturated.numbers.must_keep_up or saturated.numbers.share_factors)
+    return saturated.strands_clients or (is_full and is_leaderless)
 
 
 def _link_limit_ops(probe: Probe) -> float:
     """Return the load that would fill a link, if ``probe`` comes near enough to tell."""
-    return probe.served_ops / probe.fullest_link if probe.fullest_link >= _TELLING else math.inf
+    return probe.at_expected_shares().served_ops / probe.fullest_link if probe.fullest_link >= _TELLING else math.inf
 
 
 def _capacity_between(below: Probe | None, above: Probe | None) -> Capacity:
@@ -124,6 +125,16 @@ def _capacity_between(below: Probe | None, above: Probe | None) -> Capacity:
     if above is None:
         return Capacity(below.offered_ops, NOT_SATURATED, probe=below)
 
+    ops = _maximum_between(below, above)
+    fills_resource = ops >= BUSY * predicted(below)
+    if fills_resource:
+        ops = _maximum_between(below.at_expected_shares(), above.at_expected_shares())
+
+    resource, replica = bottleneck(above)
+    return Capacity(ops, resource, None if resource == ONE_KEY else replica, below)
+
+
+def _maximum_between(below: Probe, above: Probe) -> float:
     overload = 1 if above.numbers.backlog.is_unbounded else max(1, above.utilization)
     estimate = above.served_ops / overload
     predicted_ops = predicted(below)
@@ -132,9 +143,7 @@ def _capacity_between(below: Probe | None, above: Probe | None) -> Capacity:
     if above.strands_clients:  # it has served the other keys at a rate that cannot last
         estimate = min(estimate, predicted_ops)
     sustained_ops = min(below.offered_ops, predicted_ops)
-
-    resource, replica = bottleneck(above)
-    return Capacity(max(estimate, sustained_ops), resource, None if resource == ONE_KEY else replica, below)
+    return max(estimate, sustained_ops)
 
 
 def _next_rate(low: float, high: float, guess: float, step: float, misses: int) -> float:
