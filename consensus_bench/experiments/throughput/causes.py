@@ -166,7 +166,7 @@ def _in_window(sent: Cost, found: Capacity, probe: Probe, replica: int) -> Cost:
     if not rtt_ms:
         return sent
 
-    ops = probe.served_ops
+    ops = min(probe.served_ops, probe.offered_ops)  # late responses to earlier requests do not use the link
     if replica in probe.numbers.share_factors:  # beyond the maximum, only the other replicas' clients get more
         ops = min(ops * probe.share_factor(replica), found.ops * max(1, share))
     link_bytes = share * 1024 * sent.bottleneck_window_kb / (rtt_ms / 1000) / ops

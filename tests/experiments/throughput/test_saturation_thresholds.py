@@ -195,13 +195,14 @@ def test_a_comparisons_file_loses_its_load_and_its_timing():
     assert from_file(given | {"kind": "throughput"}) == given | {"kind": "throughput"}
 
 
+@pytest.mark.parametrize(("offered", "served"), [(1050, 1000), (1000, 1070)], ids=["overloaded", "draining"])
 @pytest.mark.parametrize(("for_quorum", "share", "rtt_ms"), [(0.48, 0.48, 20), (0.2, 0.5, 60)])
-def test_a_windows_cost_is_that_of_the_quorums_link_if_that_is_full(for_quorum, share, rtt_ms):
-    at_half = probe(1050, 1000, tcp_window=0.5, for_quorum={"tcp_window": for_quorum})
+def test_a_windows_cost_is_that_of_the_quorums_link_if_that_is_full(for_quorum, share, rtt_ms, offered, served):
+    at_half = probe(offered, served, tcp_window=0.5, for_quorum={"tcp_window": for_quorum})
     at_half = replace(at_half, numbers=replace(at_half.numbers, window_rtts=[WindowRtts(20, 60)] * 3))
     each = cost(planned({}, {"tcp_window_kb": 64}), Capacity(2100, "TCP window", 0, at_half))
     assert each.link_rtt_ms == rtt_ms
-    assert each.link_bytes_per_op * rtt_ms == pytest.approx(share * 64 * 1024, rel=0.001)  # one is served per ms
+    assert each.link_bytes_per_op * rtt_ms == pytest.approx(share * 64 * 1024, rel=0.001)  # the link carries one per ms
 
 
 @pytest.mark.parametrize(("variant", "measured_s"), [("configured", 6), ("batched", 2)])
