@@ -58,6 +58,13 @@ def predicted(probe: Probe) -> float:
     return probe.served_ops / (probe.utilization or 0.25)
 
 
+def at_drawn_shares(found: Capacity) -> float:
+    """Return the load at which further probes saturate. They have the same seed, and so the same random shares."""
+    if found.probe is None:
+        return found.ops
+    return found.ops * (found.probe.slowdown / found.probe.at_expected_shares().slowdown)
+
+
 def bottleneck(saturated: Probe) -> tuple[str, int]:
     """The resource and the replica that limit a saturated run."""
     utilization, replica, resource = saturated.busiest

@@ -11,7 +11,7 @@ from consensus_bench.experiments.config.run_list import LeadIn, Run
 from consensus_bench.experiments.metrics.latency import column, due_within
 from consensus_bench.experiments.runs.measure import measure, window_of
 from consensus_bench.experiments.throughput.causes import cost
-from consensus_bench.experiments.throughput.search import find_capacity
+from consensus_bench.experiments.throughput.search import at_drawn_shares, find_capacity
 
 FAR = ["Virginia", "Dublin", "Tokyo"]
 
@@ -29,7 +29,9 @@ def test_a_replica_that_sends_a_third_of_the_values_is_full_at_three_times_its_r
             return with_factor(probe(rate, min(rate, rate * 300 / own), network_card=own / 300), factor)
         return with_factor(probe(rate, rate - max(0, own - 300), **{resource: min(1, own / 300)}), factor)
 
-    assert find_capacity(probe_at, 850, 1e6).ops == pytest.approx(900)
+    found = find_capacity(probe_at, 850, 1e6)
+    assert found.ops == pytest.approx(900)
+    assert at_drawn_shares(found) == pytest.approx(900 / factor)
 
 
 def test_a_link_is_the_limit_although_the_backlog_of_its_site_shows_late():
