@@ -134,15 +134,7 @@ def corrected_between(before: Path, after: Path, kind: str) -> set[str]:
         corrected |= _corrected_under_load(newer)
     if _version(older) < (0, 14, 0) <= _version(newer):
         corrected |= _corrected_by_shares(newer)
-    if _version(older) < (0, 15, 0) <= _version(newer) and _probed_share(older) < _probed_share(newer):
-        corrected |= {*_OF_REQUESTS, "last_leader_ms"}  # a probe restarts the followers' timers
     return corrected
-
-
-def _probed_share(folder: Path) -> float:
-    """Return the share of the failover trials in ``folder`` that have probe requests."""
-    rows = _READERS[kind_of(folder)](folder)
-    return float(rows.filter(["probe_ops"]).any(axis=1).mean())
 
 
 def _corrected_by_shares(folder: Path) -> set[str]:

@@ -409,18 +409,6 @@ def test_only_a_load_that_was_measured_wrongly_is_not_judged(tmp_path, kind, bas
     assert (column in corrected_between(before, after, kind)) == is_corrected
 
 
-@pytest.mark.parametrize(("probe_ops", "is_corrected"), [((0, 0), False), ((0, 60), True), ((60, 60), False)])
-def test_trials_that_gained_probes_are_not_judged(tmp_path, probe_ops, is_corrected):
-    folders = [unpack("0.11.0", "failover", tmp_path / name) for name in ("before", "after")]
-    for folder, release, ops in zip(folders, ("0.14.0", "0.15.0"), probe_ops, strict=True):
-        manifest = json.loads((folder / "manifest.json").read_bytes())
-        manifest["code"]["version"] = release
-        (folder / "manifest.json").write_text(json.dumps(manifest))
-        pd.read_csv(folder / "failover.csv").assign(probe_ops=ops).to_csv(folder / "failover.csv", index=False)
-    corrected = corrected_between(*folders, "failover")
-    assert [name in corrected for name in ("failed", "last_leader_ms")] == [is_corrected] * 2
-
-
 @pytest.mark.slow
 def test_the_json_has_the_scores_of_a_change(tmp_path: Path) -> None:
     before = run_folder.write(tmp_path / "before", seeds=4)

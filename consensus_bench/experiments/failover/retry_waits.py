@@ -13,10 +13,18 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ns
 from consensus_bench.experiments.failover.downtime import downtime_of
-from consensus_bench.experiments.failover.trial import FaultImpact, Trial, TrialResult, run_trial, site_gaps, world_of
+from consensus_bench.experiments.failover.trial import (
+    FaultImpact,
+    Trial,
+    TrialResult,
+    run_trial,
+    site_gaps,
+    violation_in_repeat,
+    world_of,
+)
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import Result, collector_paused, run_and_check
+from consensus_bench.experiments.runs.measure import collector_paused, run_and_check
 
 if TYPE_CHECKING:
     from consensus_bench.simulation.clock import ProcessGenerator
@@ -50,7 +58,7 @@ def with_retry_waits(trial: Trial, result: TrialResult, stop: Callable[[], bool]
     world.env.spawn(_shorten_timeout(world, impact.fault_ns, timeout_ms))
     verdict, table = run_and_check(trial.key, world, stop)
     if verdict.violated:
-        return TrialResult(_of_repeat(verdict, timeout_ms), None)
+        return violation_in_repeat(verdict, f"a client timeout of {timeout_ms:.0f} ms")
 
     gaps = site_gaps(trial, world, table, impact.fault_ns)
     waits_ms = {}
@@ -92,10 +100,3 @@ def _end_ns(trial: Trial, impact: FaultImpact, sites: list[str]) -> int:
 def _shorten_timeout(world: World, at_ns: int, timeout_ms: float) -> ProcessGenerator:
     yield world.env.at(at_ns + 1)  # 1 ns later, so that the injector acts first
     world.population.shorten_timeout(ns(timeout_ms))
-
-
-def _of_repeat(verdict: Result, timeout_ms: float) -> Result:
-    where = f" (in the trial's repeat with a client timeout of {timeout_ms:.0f} ms)"
-    violated = [check for check in verdict.checks if check.verdict == "violated"]
-    checks = [check.with_detail(check.explanation + where) for check in violated]
-    return replace(verdict, checks=checks)

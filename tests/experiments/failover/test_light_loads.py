@@ -40,10 +40,9 @@ def measured(trial):
     ("settings", "rate"),
     [
         ({}, None),
-        ({"workload": {"rate": 60}}, None),
-        ({"workload": {"rate": 59}}, 20),
-        ({"workload": {"rate": 60}, "sites": ["Virginia:3", "Ohio:3"]}, 20),
-        ({"workload": {"rate": 250}, "client_sites": ["Virginia=96", "Ohio=2", "Dublin=2"]}, 20),
+        ({"workload": {"rate": 20}}, None),
+        ({"workload": {"rate": 19}}, 20),
+        ({"workload": {"rate": 20}, "sites": ["Virginia:3", "Ohio:3"]}, 20),
         ({"workload": {"rate": 100}, "election_timeout_ms": [100, 200], "heartbeat_ms": 20}, 200),
         ({"workload": {"clients": 1, "think_ms": 5000}}, 20),
         ({"workload": {"clients": 100, "think_ms": 5000}}, None),

@@ -1,0 +1,85 @@
+"""At a few requests per second, a slow request is no outage, and finding that out changes no other result."""
+
+import pytest
+from msgspec.structs import replace
+
+from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES, crash_runs, metric_of
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.failover import trial as trial_module
+from consensus_bench.experiments.failover.light_load import confirmed_by
+from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.failover.trial import TrialResult, probed_trials, run_trial, trials
+from consensus_bench.experiments.metrics.outage import Outage
+from consensus_bench.experiments.runs.measure import Check, Result
+
+ZONES = {"sites": ["Virginia:3"]}
+SHARES = {"client_sites": ["Virginia=92", "Oregon=2", "Dublin=2", "Tokyo=2", "Singapore=2"], "workload": {"rate": 250}}
+CONFLICTS = {"leader": "Virginia", "workload": {"rate": 25, "conflict": 25}}
+SHORT_PAUSE = {**ZONES, "workload": {"rate": 45}, "faults": ["pause:leader@2+0.45"], "at": 2, "duration": 5}
+
+
+def trial_of(protocol, settings, seed=1, plan=probed_trials):
+    [trial] = plan(prepare_failover({"protocols": [protocol], "seeds": [seed], **settings}))
+    return trial
+
+
+def impacts(protocol, settings, seed):
+    """The impact that is reported, and that without any probes."""
+    planned = (trial_of(protocol, settings, seed, plan) for plan in (probed_trials, trials))
+    return [run_trial(trial, lambda: False)[0].cost for trial in planned]
+
+
+@pytest.mark.parametrize(
+    ("rate", "expected"), [(19, (20, None)), (20, (None, 20)), (59, (None, 20)), (60, (None,) * 2)]
+)
+def test_only_the_control_of_a_sparse_load_has_probes(rate, expected):
+    trial = trial_of("raft", {**ZONES, "workload": {"rate": rate}})
+    assert tuple(probes and probes.rate for probes in (trial.probes, trial.control_probes)) == expected
+
+
+@pytest.mark.parametrize(
+    ("found_ms", "control_ms", "expected_ms"),
+    [((300, 300), (0, 0), (0, 0)), ((300, 400), (0, 450), (0, 400)), ((500, 510), (0, 0), (0, 510))],
+)
+def test_a_control_refutes_only_a_short_downtime(found_ms, control_ms, expected_ms):
+    def outage(times_ms):
+        return Outage(*[1] * 14, downtime_ms=times_ms[0], write_downtime_ms=times_ms[1])
+
+    assert confirmed_by(outage(control_ms), outage(found_ms), trial_of("raft", ZONES).settings) == outage(expected_ms)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "settings", [pytest.param(SHARES, marks=pytest.mark.xslow), {**CONFLICTS, "at": 2, "duration": 8}]
+)
+def test_a_slow_request_is_no_downtime(settings):
+    refuted = 0
+    for seed in (1, 2, 3):
+        reported, unprobed = impacts("epaxos", settings, seed)
+        for site, found in unprobed.outages.items():
+            if 0 < found.downtime_ms < 700 and site not in unprobed.fault_sites:
+                refuted += 1
+                assert reported.outages[site] == replace(found, downtime_ms=0, write_downtime_ms=0)
+    assert refuted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["raft", "epaxos"])
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_short_outage_keeps_all_its_results_on_a_slow_disk(protocol, seed):
+    reported, unprobed = impacts(protocol, {**SHORT_PAUSE, "profile": {"fsync_ms": 10}}, seed)
+    assert reported == unprobed
+    assert 200 < max(found.downtime_ms for found in reported.outages.values()) < 500
+
+
+def test_a_violation_in_the_control_fails_the_trial(monkeypatch):
+    violated = TrialResult(Result("key", [Check("agreement", "violated", 1, "two values")], None), None)
+    monkeypatch.setattr(trial_module, "run_trial", lambda *_: (violated, None))
+    result, _ = run_trial(trial_of("raft", SHORT_PAUSE), lambda: False)
+    assert result.verdict.violated and result.cost is None
+
+
+def test_a_comparison_probes_only_the_trials_that_report_no_latency():
+    runs = crash_runs(prepare(Scenario.of({"protocols": ["epaxos"], **SHARES})))
+    assert {metric_of(run) for run in runs if run.probes} == {SURVIVING_SITES}
