@@ -3,7 +3,7 @@
 import known_runs as known
 import pytest
 
-from consensus_bench.report.compare.text.conclusions import answers, sweep_sentences
+from consensus_bench.report.compare.text.conclusions import answers, sweep_sentences, verdicts_as_data
 from consensus_bench.report.compare.text.rows import printed_rows, score_rows
 from consensus_bench.report.memo import remembering
 
@@ -35,6 +35,14 @@ def test_the_other_verdicts_keep_their_positions(runs):
     before, after = ([(each.metric, each.where) for each in answers(run)] for run in runs)
     assert after == [*before, ("latency", {"workload": "heavy_load"})]
     assert [metric for metric, _ in before[-2:]] == ["throughput", "failover"]
+
+
+@pytest.mark.slow
+def test_winners_keeps_its_length(runs):
+    before, after = map(verdicts_as_data, runs)
+    assert after[1:] == before[1:] and after[-1]["metric"] == "failover"
+    assert "heavy_load" not in before[0]
+    assert after[0]["heavy_load"] == answers(runs[1])[-1].as_data()
 
 
 @pytest.mark.slow
