@@ -18,7 +18,7 @@ from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.metrics.definition import RATE, samples_needed
 from consensus_bench.experiments.metrics.intervals import CONFIDENCE, Interval, ratio
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.experiments.runs.saved_settings import differences
+from consensus_bench.experiments.runs.saved_settings import differences, setups_in
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.open_questions import operations_flag
 from consensus_bench.report.common.notes import Note, open_question
@@ -98,7 +98,14 @@ def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]
         raise ConfigError(f"diff: {before} and {after} are of different kinds, or different settings vary in them")
     if not old.table.index.isin(new.table.index).any():
         raise ConfigError(f"diff: {before} and {after} have no protocol with the same seed in common")
-    return compare_runs(old, new, corrected_between(before, after, old.kind))
+    return compare_runs(old, new, corrected_between(before, after, old.kind) | _moved_by_quiet_sites(before, after))
+
+
+def _moved_by_quiet_sites(before: Path, after: Path) -> set[str]:
+    """Return the metrics that count each operation once, if the runs raised a tiny share by different amounts."""
+    if any(each.get("divides_rate") for each in setups_in(after)) and "least_samples" in differences(before, after):
+        return {*COMPARISON_METRICS} - {"in_time_share", "unanswered"}
+    return set()
 
 
 def compare_runs(old: Compared, new: Compared, corrected: Collection[str] = ()) -> tuple[list[Change], list[str]]:

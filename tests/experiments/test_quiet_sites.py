@@ -87,6 +87,30 @@ def test_a_study_chooses_the_samples_unless_it_was_saved_without(saved, expected
     assert prepare_study(options.data, options=options).data.get("least_samples") == expected
 
 
+@pytest.mark.parametrize(("changes", "expected"), [({"size": 64}, None), ({"client_sites": "Dublin=9999,Oregon"}, 2)])
+def test_a_scenario_saved_without_samples_gets_them_only_with_other_shares(changes, expected):
+    saved = Scenario.stored(TINY) | {"defaults": {"raft": {"pre_vote": True}}}
+    assert Source(saved).settings(Scenario, changes).least_samples == expected
+
+
+@pytest.mark.slow
+def test_a_study_replaces_only_its_own_runs_for_a_new_limit(tmp_path):
+    given = TINY | {"duration": 3, "runs": 1, "out": tmp_path, "jobs": 1}
+    consensus_bench.study({"size": [16]}, **given)
+    [first] = tmp_path.glob("runs/*.msgpack")
+
+    with pytest.raises(consensus_bench.ConfigError, match="other settings"):
+        consensus_bench.study({"size": [32]}, **given, limits=["p90_ms=400"])
+    assert first.exists()
+
+    assert consensus_bench.study({"size": [16, 32]}, **given, limits=["p90_ms=400"]).exit_status == 0
+    runs = {*tmp_path.glob("runs/*.msgpack")}
+    assert len(runs) == 2 and first not in runs
+
+    consensus_bench.study({"size": [16, 32]}, **given)
+    assert {*tmp_path.glob("runs/*.msgpack")} == runs
+
+
 def stored(folder, scenario, version="0.15.0"):
     folder.mkdir(exist_ok=True)
     setup = prepare(scenario)
