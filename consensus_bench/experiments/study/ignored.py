@@ -11,6 +11,7 @@ from consensus_bench.experiments.config.ignored import not_used_by
 from consensus_bench.experiments.study.grid import NO_SWEEPS, has_local_reads
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.varied_shares import site_of_share
+from consensus_bench.experiments.upgrades.scenarios import print_note
 
 
 def ignored_in_study(
@@ -40,7 +41,7 @@ def ignored_in_study(
     for key, values in study.get("vary", {}).items():
         if site_of_share(key) and all(isinstance(value, float) and value < 1 for value in values):
             meant = f"for {100 * values[-1]:g} % of the users, write {100 * values[-1]:g}"
-            sentences.append(f"{key} is in percent, so {values[-1]:g} means {values[-1]:g} %; {meant}")
+            print_note(f"{key} is in percent, so {values[-1]:g} means {values[-1]:g} %; {meant}")  # it may be meant
     return list(dict.fromkeys(sentences))
 
 
