@@ -70,12 +70,12 @@ def test_a_curve_does_not_hide_an_equal_one(tmp_path, chart):
     assert {line.get_markerfacecolor() for line in lines} == {"none"}
 
 
-def test_a_tail_with_few_samples_is_not_drawn(tmp_path):
+def test_a_tail_with_few_samples_is_drawn_and_marked(tmp_path):
     sweep = pd.read_csv(run_folder.write(tmp_path) / "conflict.csv")
     sweep.loc[sweep.eval("protocol == 'epaxos' and conflict_percent == 50"), ["count", "p99_ms"]] = 849, 406
     sweep.to_csv(tmp_path / "conflict.csv", index=False)
     axes = drawn(charts.conflict, tmp_path, "p99")
-    assert points(axes, "EPaxos") == [[0, 200]]
+    assert (points(axes, "EPaxos"), points(axes, "under 1,000 operations")) == ([[0, 200], [50, 406]], [[50, 406]])
 
 
 @pytest.mark.parametrize("rate", [0, 100])
