@@ -7,7 +7,8 @@ SOURCES is an unpacked release (``git archive``). The exported interface is writ
 NAME.tuples.json, the output to NAME.tar.xz, and the release's own mutants, examples, notebooks and scripts to
 NAME.programs.tar.xz. NAME.plan.msgpack belongs to the study in NAME.tar.xz. NAME.outputs.json has the columns and
 rows of the runs in outputs.py, NAME.files.json the files of those in written_files.py, and NAME.gates.tar.xz the
-baselines and exit statuses of ``GATES`` and ``BUILDS``. Files that exist are kept. Never edit them.
+baselines and exit statuses of ``GATES`` and ``BUILDS``. NAME.scripts.tar.xz has the baselines and outcomes of
+aimed_scripts.py. Files that exist are kept. Never edit them.
 """
 
 import io
@@ -21,10 +22,12 @@ import sys
 import tarfile
 import tempfile
 import tomllib
+from contextlib import chdir
 from importlib import import_module
 from inspect import ismodule
 from pathlib import Path
 
+from aimed_scripts import SCRIPTS, outcome_of, write_inputs
 from definitions import definitions, missing, save
 from interface import columns, commands, defaults, describe, flags
 from outputs import COMMANDS, outputs
@@ -228,6 +231,22 @@ def record_gates(_sources, name):
             archive.add(file)
 
 
+def record_scripts(_sources, name):
+    """Archive a folder for each of the ``SCRIPTS``, with its inputs, its baseline and the outcome of each step."""
+    with tarfile.open(HERE / f"{name}.scripts.tar.xz", "w:xz") as archive:
+        for script, (baseline, *steps) in SCRIPTS.items():
+            with tempfile.TemporaryDirectory() as folder, chdir(folder):
+                write_inputs()
+                if baseline:
+                    outcome_of(f"{baseline} --out baseline")
+                files = sorted(file for file in Path().rglob("*") if file.is_file())
+
+                outcomes = [(line, outcome_of(line)) for line in steps]
+                Path("outcomes.json").write_text(json.dumps(outcomes, indent=1), encoding="utf-8")
+                for file in (Path("outcomes.json"), *files):
+                    archive.add(file, f"{script}/{file.as_posix()}")
+
+
 def public_names(sources):
     """Yield (module, name) for everything that a package exports, the docs import, or a saved file can refer to."""
     from consensus_bench.contract import Replica
@@ -310,6 +329,7 @@ def main(sources, name):
             ("outputs.json", record_outputs),
             ("files.json", record_files),
             ("gates.tar.xz", record_gates),
+            ("scripts.tar.xz", record_scripts),
         ):
             if not (HERE / f"{name}.{suffix}").exists():
                 write(sources, name)
