@@ -94,6 +94,21 @@ def test_a_scenario_saved_without_samples_gets_them_only_with_other_shares(chang
 
 
 @pytest.mark.slow
+def test_an_interrupted_replacement_keeps_the_finished_study(tmp_path, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    given = TINY | {"duration": 3, "runs": 1, "out": tmp_path, "jobs": 1}
+    finished = consensus_bench.study({"size": [16]}, **given).results
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr("consensus_bench.experiments.study.run.execute", interrupt)
+        consensus_bench.study({"size": [16]}, **given, limits=["p90_ms=400"])
+    assert consensus_bench.load(tmp_path).equals(finished)
+    assert consensus_bench.study({"size": [16]}, **given).reused
+
+
+@pytest.mark.slow
 def test_a_study_replaces_only_its_own_runs_for_a_new_limit(tmp_path):
     given = TINY | {"duration": 3, "runs": 1, "out": tmp_path, "jobs": 1}
     consensus_bench.study({"size": [16]}, **given)
