@@ -104,7 +104,7 @@ def compare_folders(before: Path, after: Path) -> tuple[list[Change], list[str]]
 def _moved_by_quiet_sites(before: Path, after: Path) -> set[str]:
     """Return the metrics that count each operation once, if the runs raised a tiny share by different amounts."""
     if any(each.get("divides_rate") for each in setups_in(after)) and "least_samples" in differences(before, after):
-        return {*COMPARISON_METRICS} - {"in_time_share", "unanswered"}
+        return {*COMPARISON_METRICS} - {"in_time_share", "unanswered", "throughput_ops"}
     return set()
 
 
