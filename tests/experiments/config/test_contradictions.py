@@ -107,7 +107,8 @@ SHORT = {"protocols": ["raft"], "seeds": 1, "jobs": 1, "duration": 1.5, "clients
     ids=["compare", "study", "elections", "plan"],
 )
 def test_the_report_repeats_the_warning(command):
-    assert "is 154 ms, but 60 ms in reverse" in command(topology=table(), out="run").read_text()
+    page = command(topology=table(), out="run").read_text()
+    assert "is 154 ms, but 60 ms in reverse" in page.replace("\N{NO-BREAK SPACE}", " ")
 
 
 def test_a_run_records_the_warning():
