@@ -1,7 +1,7 @@
 """Probe requests, which time an outage that a light load would miss.
 
-Each site gets one further client, which sends requests at regular intervals, on keys that nobody else uses. The
-workload's clients issue the same operations as without them.
+Each site gets one further client, which sends requests at regular intervals, usually on keys that nobody else uses.
+The workload's clients issue the same operations as without them.
 """
 
 from __future__ import annotations
@@ -20,12 +20,14 @@ FIRST_PROBE_KEY: Final = 1 << 59
 """No workload has keys as high as this."""
 
 
-class Probes(msgspec.Struct, frozen=True):
+class Probes(msgspec.Struct, frozen=True, omit_defaults=True):
     """Each site sends ``rate`` requests per second, of which ``reads`` is the share of reads."""
 
     rate: float
     reads: float
     size: int
+    shares_keys: bool = False
+    """Whether they draw the workload's keys, and so wait for a stalled one. They then count as its operations."""
 
 
 def add_probes(world: World, probes: Probes | None) -> None:
@@ -37,7 +39,12 @@ def add_probes(world: World, probes: Probes | None) -> None:
     first_ns = world.warmup_ns // 2 + plain_stream(world.seed, "probes").randrange(interval_ns)
     for site in world.sites:
         turn_ns = interval_ns * site.index // len(world.sites)
-        stream = _requests(probes, world.seed, len(world.population.clients))
+        client = len(world.population.clients)
+        if probes.shares_keys:
+            workload = msgspec.structs.replace(world.workload, reads=probes.reads, size=probes.size)
+            stream = operations(workload, world.seed, client, client + 1)
+        else:
+            stream = _requests(probes, world.seed, client)
         world.probe_from(site, stream, count(first_ns + turn_ns, interval_ns))
 
 

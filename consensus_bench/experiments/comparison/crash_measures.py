@@ -20,7 +20,9 @@ from consensus_bench.experiments.comparison.leader_crash import (
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.failover.downtime import downtime_of
+from consensus_bench.experiments.failover.light_load import confirmed_by
 from consensus_bench.experiments.failover.trial import (
+    cost,
     fault_sites,
     fault_start_ns,
     milestones_in,
@@ -29,6 +31,7 @@ from consensus_bench.experiments.failover.trial import (
 )
 from consensus_bench.experiments.metrics.by_kind import is_of_kind
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, column
+from consensus_bench.experiments.metrics.outage import Outage
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Numbers, Result
 from consensus_bench.simulation.faults.effects import Injected
@@ -135,9 +138,13 @@ def measured_crash(setup: Setup, run: Run, result: Result | None, parts: Checkpo
     table = timed_operations(setup, parts.table(run.key))
     events = trial_events(observed, table, fault_ns)
     site_tables = [table[column(table, "site") == number] for number in range(len(setup.client_sites))]
+    control = _control_outages(setup, run, parts)
 
     def worst_ms(sites: Iterable[int]) -> float:
-        return max(downtime_of(outage_in(observed, site_tables[site], fault_ns, events)) for site in sites)
+        outages = {site: outage_in(observed, site_tables[site], fault_ns, events) for site in sites}
+        if control:
+            outages = {site: confirmed_by(control[site], found, run.settings) for site, found in outages.items()}
+        return max(map(downtime_of, outages.values()))
 
     downtime_ms = worst_ms(measured)
     wait_ms = math.inf
@@ -149,6 +156,16 @@ def measured_crash(setup: Setup, run: Run, result: Result | None, parts: Checkpo
     reached = milestones_in(observed, table, range(fault_ns, events.window.end_ns))
     surviving = [site for site in range(len(site_tables)) if wants_crashed and site not in measured]
     return trial(downtime_ms, wait_ms, **asdict(reached), surviving_sites_ms=worst_ms(surviving) if surviving else None)
+
+
+def _control_outages(setup: Setup, run: Run, parts: Checkpoints[Result]) -> list[Outage]:
+    """Return each site's outage in the trial's control, if it has one."""
+    result = parts.result(run.control_key)
+    if result is None or result.numbers is None:
+        return []
+    table = timed_operations(setup, parts.table(run.control_key))
+    impact = cost(ObservedCrash.of(run, result.numbers), table, setup.client_sites)
+    return [impact.outages[site] for site in setup.client_sites] if impact else []
 
 
 def _longest_answered_ms(table: Table, fault_ns: int) -> float:

@@ -13,18 +13,10 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ns
 from consensus_bench.experiments.failover.downtime import downtime_of
-from consensus_bench.experiments.failover.trial import (
-    FaultImpact,
-    Trial,
-    TrialResult,
-    run_trial,
-    site_gaps,
-    violation_in_repeat,
-    world_of,
-)
+from consensus_bench.experiments.failover.trial import FaultImpact, Trial, TrialResult, run_trial, site_gaps, world_of
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import collector_paused, run_and_check
+from consensus_bench.experiments.runs.measure import collector_paused, run_and_check, violation_in_repeat
 
 if TYPE_CHECKING:
     from consensus_bench.simulation.clock import ProcessGenerator
@@ -58,7 +50,7 @@ def with_retry_waits(trial: Trial, result: TrialResult, stop: Callable[[], bool]
     world.env.spawn(_shorten_timeout(world, impact.fault_ns, timeout_ms))
     verdict, table = run_and_check(trial.key, world, stop)
     if verdict.violated:
-        return violation_in_repeat(verdict, f"a client timeout of {timeout_ms:.0f} ms")
+        return TrialResult(violation_in_repeat(verdict, f"a client timeout of {timeout_ms:.0f} ms"), None)
 
     gaps = site_gaps(trial, world, table, impact.fault_ns)
     waits_ms = {}

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
+from consensus_bench.experiments.comparison.crash_measures import measured_crash
 from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES, crash_runs, metric_of
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario
@@ -11,7 +12,8 @@ from consensus_bench.experiments.failover.light_load import confirmed_by
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import TrialResult, probed_trials, run_trial, trials
 from consensus_bench.experiments.metrics.outage import Outage
-from consensus_bench.experiments.runs.measure import Check, Result
+from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.runs.measure import Check, Result, run_and_save
 
 ZONES = {"sites": ["Virginia:3"]}
 SHARES = {"client_sites": ["Virginia=92", "Oregon=2", "Dublin=2", "Tokyo=2", "Singapore=2"], "workload": {"rate": 250}}
@@ -31,7 +33,7 @@ def impacts(protocol, settings, seed):
 
 
 @pytest.mark.parametrize(
-    ("rate", "expected"), [(19, (20, None)), (20, (None, 20)), (59, (None, 20)), (60, (None,) * 2)]
+    ("rate", "expected"), [(19, (20, None)), (20, (None, 80)), (239, (None, 80)), (240, (None,) * 2)]
 )
 def test_only_the_control_of_a_sparse_load_has_probes(rate, expected):
     trial = trial_of("raft", {**ZONES, "workload": {"rate": rate}})
@@ -50,13 +52,12 @@ def test_a_control_refutes_only_a_short_downtime(found_ms, control_ms, expected_
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "settings", [pytest.param(SHARES, marks=pytest.mark.xslow), {**CONFLICTS, "at": 2, "duration": 8}]
-)
+@pytest.mark.xslow
+@pytest.mark.parametrize("settings", [SHARES, CONFLICTS, {**CONFLICTS, "workload": {"rate": 100, "conflict": 25}}])
 def test_a_slow_request_is_no_downtime(settings):
     refuted = 0
     for seed in (1, 2, 3):
-        reported, unprobed = impacts("epaxos", settings, seed)
+        reported, unprobed = impacts("epaxos", {**settings, "at": 2, "duration": 12}, seed)
         for site, found in unprobed.outages.items():
             if 0 < found.downtime_ms < 700 and site not in unprobed.fault_sites:
                 refuted += 1
@@ -73,6 +74,24 @@ def test_a_short_outage_keeps_all_its_results_on_a_slow_disk(protocol, seed):
     assert 200 < max(found.downtime_ms for found in reported.outages.values()) < 500
 
 
+@pytest.mark.slow
+@pytest.mark.xslow
+@pytest.mark.parametrize(
+    ("keys", "pause_s", "timeouts_ms"),
+    [
+        ({"conflict": 100}, 0.7, [1000, 2000]),
+        ({"conflict": 100}, 2, [5000, 10_000]),
+        ({"keys": "uniform", "records": 1}, 2, [5000, 10_000]),
+    ],
+)
+def test_a_short_stall_of_the_only_key_is_downtime(keys, pause_s, timeouts_ms):
+    pause = {"faults": [f"pause:Virginia@2+{pause_s}"], "at": 2, "duration": 9, "election_timeout_ms": timeouts_ms}
+    reported, unprobed = impacts("epaxos", {**pause, "workload": {"rate": 90, **keys}}, 1)
+    surviving = [found.downtime_ms for site, found in reported.outages.items() if site not in reported.fault_sites]
+    assert max(surviving) == pytest.approx(1000 * pause_s, abs=300)
+    assert reported == unprobed
+
+
 def test_a_violation_in_the_control_fails_the_trial(monkeypatch):
     violated = TrialResult(Result("key", [Check("agreement", "violated", 1, "two values")], None), None)
     monkeypatch.setattr(trial_module, "run_trial", lambda *_: (violated, None))
@@ -80,6 +99,25 @@ def test_a_violation_in_the_control_fails_the_trial(monkeypatch):
     assert result.verdict.violated and result.cost is None
 
 
-def test_a_comparison_probes_only_the_trials_that_report_no_latency():
-    runs = crash_runs(prepare(Scenario.of({"protocols": ["epaxos"], **SHARES})))
-    assert {metric_of(run) for run in runs if run.probes} == {SURVIVING_SITES}
+def compared_downtimes_ms(protocol, settings, folder, **changes):
+    setup = prepare(Scenario.of({"protocols": [protocol], "seeds": [1], **settings}))
+    runs = [replace(run, **changes) for run in crash_runs(setup) if metric_of(run) == SURVIVING_SITES]
+    folder.mkdir()
+    with Checkpoints(folder, {}, "", Result) as parts:
+        for run in runs:
+            run_and_save(run, parts, lambda: False)
+        return [measured_crash(setup, run, parts.result(run.key), parts).downtime_ms for run in runs]
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@pytest.mark.parametrize(
+    ("protocol", "settings", "is_real"),
+    [("epaxos", CONFLICTS, False), ("atlas", {"workload": {"rate": 50, "conflict": 0}}, True)],
+)
+def test_a_comparison_keeps_only_a_real_downtime(protocol, settings, is_real, tmp_path):
+    """Atlas waits for its fast quorum, of which the crashed replica is a member."""
+    unprobed = compared_downtimes_ms(protocol, settings, tmp_path / "unprobed", probes=None, control_probes=None)
+    reported = compared_downtimes_ms(protocol, settings, tmp_path / "reported")
+    assert any(unprobed)
+    assert reported == (unprobed if is_real else [0] * 3)
