@@ -297,7 +297,7 @@ def test_one_seed_leaves_more_open_if_chance_picks_the_leaders():
 
 def test_only_long_gaps_that_end_explain_the_availability():
     [cause] = longest_outage({"a": 499, "b": 500, "c": 2000, "d": INF})
-    assert cause.startswith("Under b and c,") and "0.50 to 2.0 s" in cause
+    assert cause.startswith("In the worst run under b and c,") and "0.50 to 2.0 s" in cause
     assert longest_outage({"a": 499}) == ()
 
 
