@@ -92,6 +92,13 @@ def test_a_short_stall_of_the_only_key_is_downtime(keys, pause_s, timeouts_ms):
     assert reported == unprobed
 
 
+@pytest.mark.parametrize("key", ["faults", "background"])
+def test_packet_loss_gets_no_control(key):
+    assert (
+        trial_of("raft", {**ZONES, "workload": {"rate": 30}, key: ["lossy-link:all,rate=0.3"]}).control_probes is None
+    )
+
+
 def test_a_violation_in_the_control_fails_the_trial(monkeypatch):
     violated = TrialResult(Result("key", [Check("agreement", "violated", 1, "two values")], None), None)
     monkeypatch.setattr(trial_module, "run_trial", lambda *_: (violated, None))
