@@ -40,7 +40,8 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path, monkeypatch: pytest.
     assert result.stderr.startswith("2 runs (2 ") and result.stderr.count("\n") == 1
     _, table, _, (report, following) = (part.splitlines() for part in result.stdout.split("\n\n"))
     header, *rows = (row.split() for row in table[1:])
-    assert f">{' '.join(rows[0][1:])}<" in Path(report.removeprefix("Report: ")).read_text("utf-8")
+    page = Path(report.removeprefix("Report: ")).read_text("utf-8")
+    assert f">{' '.join(rows[0][1:])}<" in page.replace("\N{NO-BREAK SPACE}", " ")
     assert (header, following.split()[2:]) == (["clients", "Raft"], ["study", f"{out}/scenario.toml", "--runs", "3"])
     means = curves(out, PlotSpec("clients")).intervals()["raft"]
     assert [row[:3] for row in rows] == [[str(clients), f"{mean.mean:.0f}", "ms"] for clients, mean in means.items()]

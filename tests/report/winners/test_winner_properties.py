@@ -116,7 +116,7 @@ def check_names(rule, protocols, order):
     groups = zip([*first.tiers, *first.leaders.values()], [*second.tiers, *second.leaders.values()], strict=True)
     assert all({names[name] for name in old} == {*new} for old, new in groups)
     if rule in WORDS:
-        assert {*second.winners} <= {*WORDS[rule](second).replace(",", "").split()}
+        assert {*second.winners} <= {*WORDS[rule](second).replace(",", "").replace("'s", "").split()}
 
 
 @pytest.mark.xslow
