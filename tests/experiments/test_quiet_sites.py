@@ -17,8 +17,10 @@ from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 from consensus_bench.experiments.metrics.weighted import mean_by_share
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, Claim
 from consensus_bench.experiments.runs.manifest import manifest_settings
+from consensus_bench.experiments.runs.runner import WorkerDied
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.runs.tables import SUMMARY, mean_over_sites_ms, summary_rows
+from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.report.common.outcomes.caveats import unmeasured_sites
@@ -94,15 +96,20 @@ def test_a_scenario_saved_without_samples_gets_them_only_with_other_shares(chang
 
 
 @pytest.mark.slow
-def test_an_interrupted_replacement_keeps_the_finished_study(tmp_path, monkeypatch):
-    def interrupt(*_):
-        raise KeyboardInterrupt
+@pytest.mark.xslow
+@pytest.mark.parametrize("error", [KeyboardInterrupt, WorkerDied])
+def test_an_unfinished_replacement_keeps_the_finished_study(tmp_path, monkeypatch, error):
+    def finish_one(runs, *others, run_locally=study_run._run_locally):
+        run_locally(runs[:1], *others)
+        if error is KeyboardInterrupt:
+            raise error
+        return runs[1:]
 
-    given = TINY | {"duration": 3, "runs": 1, "out": tmp_path, "jobs": 1}
+    given = TINY | {"duration": 3, "runs": 2, "out": tmp_path, "jobs": 1}
     finished = consensus_bench.study({"size": [16]}, **given).results
 
-    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr("consensus_bench.experiments.study.run.execute", interrupt)
+    with monkeypatch.context() as patch, pytest.raises(error):
+        patch.setattr(study_run, "_run_locally", finish_one)
         consensus_bench.study({"size": [16]}, **given, limits=["p90_ms=400"])
     assert consensus_bench.load(tmp_path).equals(finished)
     assert consensus_bench.study({"size": [16]}, **given).reused
@@ -116,6 +123,8 @@ def test_a_study_replaces_only_its_own_runs_for_a_new_limit(tmp_path):
 
     with pytest.raises(consensus_bench.ConfigError, match="other settings"):
         consensus_bench.study({"size": [32]}, **given, limits=["p90_ms=400"])
+    with pytest.raises(consensus_bench.ConfigError, match="omit --shard"):
+        consensus_bench.study({"size": [16]}, **given, limits=["p90_ms=400"], shard="1/2")
     assert first.exists()
 
     assert consensus_bench.study({"size": [16, 32]}, **given, limits=["p90_ms=400"]).exit_status == 0
