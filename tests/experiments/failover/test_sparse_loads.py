@@ -8,16 +8,17 @@ from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES,
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover import trial as trial_module
-from consensus_bench.experiments.failover.light_load import confirmed_by
+from consensus_bench.experiments.failover.light_load import confirmed_by, has_short_downtime
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import TrialResult, probed_trials, run_trial, trials
 from consensus_bench.experiments.metrics.outage import Outage
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import Check, Result, run_and_save
+from consensus_bench.experiments.runs.measure import Check, Result, measure, run_and_save
 
 ZONES = {"sites": ["Virginia:3"]}
 SHARES = {"client_sites": ["Virginia=92", "Oregon=2", "Dublin=2", "Tokyo=2", "Singapore=2"], "workload": {"rate": 250}}
 CONFLICTS = {"leader": "Virginia", "workload": {"rate": 25, "conflict": 25}}
+VIOLATED = Result("key", [Check("agreement", "violated", 1, "two values")], None)
 SHORT_PAUSE = {**ZONES, "workload": {"rate": 45}, "faults": ["pause:leader@2+0.45"], "at": 2, "duration": 5}
 
 
@@ -99,8 +100,38 @@ def test_packet_loss_gets_no_control(key):
     )
 
 
+@pytest.mark.parametrize(
+    "workload", [{"clients": 10, "think_ms": 200}, {"rate": 90, "keys": "hotspot"}, {"rate": 90, "locality": 80}]
+)
+def test_a_workload_that_probes_cannot_imitate_gets_no_control(workload):
+    assert trial_of("epaxos", {**ZONES, "workload": workload}).control_probes is None
+
+
+def test_a_trace_gets_no_control(tmp_path):
+    (tmp_path / "trace.csv").write_text("time,op,key\n" + "".join(f"{step / 90},put,a\n" for step in range(900)))
+    trial = trial_of("epaxos", {**ZONES, "workload": str(tmp_path / "trace.csv")})
+    assert (trial.probes, trial.control_probes) == (None, None)
+
+
+@pytest.mark.parametrize(("ms", "is_short"), [(990, True), (1010, False)])
+def test_a_long_election_timeout_excuses_no_longer_gap(ms, is_short):
+    settings = trial_of("epaxos", {**ZONES, "election_timeout_ms": [5000, 10_000]}).settings
+    assert has_short_downtime(Outage(*[1] * 14, downtime_ms=ms), settings) == is_short
+
+
+def test_a_violation_in_a_comparisons_control_fails_the_trial(tmp_path, monkeypatch):
+    def violating_if_probed(run, stop):
+        return (VIOLATED, None) if run.probes else measure(run, stop)
+
+    monkeypatch.setattr("consensus_bench.experiments.runs.measure.measure", violating_if_probed)
+    *_, run = crash_runs(prepare(Scenario.of({**ZONES, "protocols": ["epaxos"], "workload": {"rate": 20}})))
+    with Checkpoints(tmp_path, {}, "", Result) as parts:
+        run_and_save(run, parts, lambda: False)
+        assert parts.result(run.key).violated
+
+
 def test_a_violation_in_the_control_fails_the_trial(monkeypatch):
-    violated = TrialResult(Result("key", [Check("agreement", "violated", 1, "two values")], None), None)
+    violated = TrialResult(VIOLATED, None)
     monkeypatch.setattr(trial_module, "run_trial", lambda *_: (violated, None))
     result, _ = run_trial(trial_of("raft", SHORT_PAUSE), lambda: False)
     assert result.verdict.violated and result.cost is None
