@@ -123,9 +123,8 @@ def test_a_study_replaces_only_its_own_runs_for_a_new_limit(tmp_path):
 
     with pytest.raises(consensus_bench.ConfigError, match="other settings"):
         consensus_bench.study({"size": [32]}, **given, limits=["p90_ms=400"])
-    with pytest.raises(consensus_bench.ConfigError, match="omit --shard"):
-        consensus_bench.study({"size": [16]}, **given, limits=["p90_ms=400"], shard="1/2")
-    assert first.exists()
+    consensus_bench.study({"size": [16]}, **given, limits=["p90_ms=400"], shard="1/2")
+    assert [*tmp_path.glob("runs/*.msgpack")] == [first]
 
     assert consensus_bench.study({"size": [16, 32]}, **given, limits=["p90_ms=400"]).exit_status == 0
     runs = {*tmp_path.glob("runs/*.msgpack")}
@@ -156,6 +155,12 @@ def test_a_finished_folder_serves_other_limits(tmp_path, given, first, second):
 def test_a_finished_folder_gains_samples_but_loses_none(tmp_path, first, second):
     folder = stored(tmp_path, sized(**TINY, limits=first))
     assert sized(**TINY, limits=second, out=folder).least_samples == 47
+
+
+def test_a_folder_with_an_edited_scenario_keeps_its_samples(tmp_path):
+    folder = stored(tmp_path, sized(**TINY))
+    (folder / "scenario.toml").write_text("# a note\n")
+    assert sized(**TINY, limits="p99_ms=400", out=folder).least_samples == 2
 
 
 def test_checkpoints_with_other_samples_are_not_resumed(tmp_path):
