@@ -125,6 +125,10 @@ def test_a_loaded_study_draws_its_chart_and_leaves_the_rest_to_pandas(study):
         assert len(line.get_ydata()) == len(loaded)
     assert len(loaded.plot.pie(y="seed", labels=None, legend=False).patches) == len(loaded)
 
+    for column in loaded.columns.difference(["conflict", "mean_ms"]):
+        del loaded[column]
+    assert [len(line.get_ydata()) for line in loaded.plot("conflict").lines] == [len(loaded)]
+
 
 @pytest.mark.slow
 @pytest.mark.xslow

@@ -20,6 +20,7 @@ class StudyPlotter(PlotAccessor):
         self._study = study
         self._varied = varied
         self._results = results
+        self._columns = {*results.columns}
 
     def __call__(self, *arguments: Any, **keywords: Any) -> Any:
         draw = super().__call__ if self._is_for_pandas(arguments, keywords) else self._study.plot
@@ -28,6 +29,9 @@ class StudyPlotter(PlotAccessor):
     def _is_for_pandas(self, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> bool:
         if keywords.keys() & _OWN_KEYWORDS:
             return "kind" in keywords  # a pie chart also takes colors and labels
+        if not self._columns <= {*self._results.columns}:  # the user has reshaped the table in place
+            return True
+
         x, y, *_ = (*arguments, "", "")
         y = keywords.get("y", "" if hasattr(y, "figure") else y)  # the second argument may be the study's ``ax``
         if keywords.keys() - {"ax", "y"} or not (isinstance(x, str) and isinstance(y, str)):
