@@ -275,6 +275,7 @@ def test_a_title_with_numbers_is_skipped_and_named(tmp_path: Path, title: str, t
         '# {"op": "put", "value": 2, "end": 1}\n%s\n%s',
         '{"type": "config", "input": "ycsb-a", "output": "out.json"}\n%s\n%s',
         '{"client": "go-client 3.5", "start": "2024-05-01T10:00:00Z"}\n%s\n%s',
+        '{"test": "x", "key": "a", "start": "2026-01-01T00:00:00Z"}\n%s\n%s',
         '{"start": 0, "end": 9, "result": "ok"}\n%s\n%s',
         '{"key": "a", "value": "0", "workload": {"type": "read", "key": "uniform"}}\n%s\n%s',
         "config = {'start': 1}\n%s\n%s",
