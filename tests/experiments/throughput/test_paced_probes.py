@@ -30,6 +30,17 @@ def test_only_the_runs_that_judge_latency_have_bursts():
 
 @pytest.mark.slow
 @pytest.mark.xslow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_all_replicas_keep_up_at_one_window_per_round_trip_to_the_farthest(seed):
+    """Singapore is 216 ms from Virginia. The bisection may end 10 % below the limit."""
+    sites = ["Virginia", "Oregon", "Dublin", "Tokyo", "Singapore"]
+    search = planned(sites=sites, leader="Virginia", profile="m5-large", workload={"size": 750 * 1024})
+    limit = search.setup.profile.tcp_window_kb / 750 / 0.216
+    assert 0.87 * limit < searched(search, seed=seed, checks_lag=True).keep_up_ops < limit
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize(
     ("size_kb", "conflict", "seed", "rtt_ms"),
     [(50, 2, 1, 199), (1024, 2, 2, 199), (4096, 2, 1, 199), (100, 0, 2, 146), (1024, 0, 4, 146)],
