@@ -241,6 +241,13 @@ def test_a_damaged_first_record_cannot_hide_a_lost_write(tmp_path: Path, form: s
         linearizable(tmp_path, text.replace(field, damaged, 1))
 
 
+@pytest.mark.parametrize("fields", ['"op": "put", "value": 1', '"op": "delete", "key": "a"', '"key": "a", "value": 1'])
+def test_a_damaged_write_with_other_types_is_no_header(tmp_path: Path, fields: str) -> None:
+    read = json.dumps(LOST_WRITE[1]._asdict())
+    with pytest.raises(ConfigError, match="history:1: "):
+        linearizable(tmp_path, f'{{{fields}, "end": "2"}}\n{read}\n')
+
+
 def test_a_later_record_that_is_not_json_is_refused(tmp_path: Path) -> None:
     write, read = (each._asdict() for each in LOST_WRITE)
     with pytest.raises(ConfigError, match="history:2: "):
