@@ -53,5 +53,11 @@ def share_at_fault(rows: Frame, shares: Mapping[str, float]) -> float:
     return float((hit.groupby(trials).sum() / users.groupby(trials).sum()).min())
 
 
+def users_at(place: str, share: float) -> str:
+    """Say which ``share`` of the users is at the ``place`` of a fault. Only all of them are "100 %"."""
+    percent = 100 if share == 1 else min(100 * share, 99)
+    return f"{percent:.0f} % of the users are at {place}."
+
+
 def _at_fault(rows: Frame) -> Series:
     return rows.reindex(columns=["crashed", "lost_replica", ON_FAULTY_LINKS]).eq(1).any(axis="columns")

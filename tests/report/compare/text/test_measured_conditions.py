@@ -122,6 +122,13 @@ def test_the_crashed_site_is_shown_if_most_users_are_there(share, is_shown, tmp_
     assert answer.winners == ("epaxos",)
 
 
+@pytest.mark.parametrize(("share", "shown"), [(0.996, "99 %"), (1, "100 %")])
+def test_the_users_at_the_crashed_site_are_not_rounded_up_to_all(share, shown, tmp_path):
+    with remembering():
+        [answer] = crash_answers(compared(tmp_path, crashed_share=share))
+    assert answer.exceptions[0].startswith(shown)
+
+
 def test_only_a_protocol_that_is_down_anyway_has_its_longer_stalls_counted(tmp_path):
     with remembering():
         [answer] = crash_answers(compared(tmp_path, own={"epaxos": [1970, 1744, 0], "raft": [3000, 1200, 2100]}))
