@@ -7,7 +7,7 @@ from html import escape
 from pathlib import Path
 from typing import Any, Final
 
-from lxml.html import HtmlElement, fragment_fromstring, tostring
+from lxml.html import fragment_fromstring, tostring
 from markdown.extensions.toc import nest_toc_tokens
 from mkdocs.config.defaults import MkDocsConfig
 from mkdocs.structure.files import File, Files
@@ -70,7 +70,7 @@ def on_page_content(_html: str, page: Page, **_: Any) -> str:
     page.toc = get_toc(nest_toc_tokens(entries))
     page.meta["title"] = entries[0]["name"] if entries else path
     page.meta["hide"] = [] if len(entries) > 1 else ["toc"]
-    page.meta["search"] = {"exclude": not _is_prose(path, content), "boost": WEIGHTS.get(path, 1)}
+    page.meta["search"] = {"exclude": not _is_prose(path), "boost": WEIGHTS.get(path, 1)}
     page.meta["tags"] = list(KEYWORDS.get(path, ()))
     if path in _SHOW_THE_REFERENCE:
         replace_scorecard(content, _scorecard())
@@ -81,6 +81,6 @@ def on_page_content(_html: str, page: Page, **_: Any) -> str:
     return "".join(tostring(block, encoding="unicode") for block in content)
 
 
-def _is_prose(path: str, content: HtmlElement) -> bool:
-    """Source files would crowd the search results, and so would the stubs of merged pages: a title and a line."""
-    return path.endswith(".md") and len(content) > 2
+def _is_prose(path: str) -> bool:
+    """Source files would crowd the search results."""
+    return path.endswith(".md")

@@ -23,5 +23,5 @@ plugins:
 
 validation:
   nav:
-    omitted_files: ignore  # sources, results and stubs
+    omitted_files: ignore  # sources and results
     not_found: ignore  # the report and the game are added later; links.py checks the finished folder
