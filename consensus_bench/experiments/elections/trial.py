@@ -1,4 +1,12 @@
-"""Simulates one leader election with the real protocol classes (docs/failover.md)."""
+"""Simulates one leader election with the real protocol classes (docs/failover.md).
+
+The time counts from the last heartbeat as in chapter 9 of the Raft thesis, or from the crash as in Figure 16 of the
+Raft paper. It ends at a majority of all servers, including those that are down. A candidate's own vote counts once it
+is durable. Links are FIFO, a server's writes are sequential, and the CPU and NIC cost nothing.
+
+With staggered logs, only two of four Raft survivors can win among five servers, but any Multi-Paxos replica can.
+Rounding the timeouts to whole milliseconds, as LogCabin does, ends the split votes of a very narrow range sooner.
+"""
 
 from __future__ import annotations
 
