@@ -149,6 +149,12 @@ DELETE = {"Type": "delete-operation", "Delete": {"Key": "a"}}
         ({"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": 8}}, {}, ["1"]),
         ({"Type": "range", "Range": {"Start": "a", "Revision": 1}}, {"Range": {"KVs": []}}, ["1"]),
         ({"Type": "range", "Range": {"End": "z"}}, {"Range": {"KVs": [{"Key": "a", "Value": {"Hash": 1}}]}}, []),
+        (
+            {"Type": "range", "Range": {"Start": "a", "End": "z", "KeysOnly": True}},
+            {"Range": {"KVs": [{"Key": "a", "Value": {}}]}},
+            ["1"],
+        ),
+        ({"Type": "range", "Range": {"Start": "a", "KeysOnly": True}}, {"Range": {"KVs": []}}, []),
     ],
 )
 def test_etcd_requests(tmp_path: Path, call: object, response: object, readable: list[str | None]) -> None:
@@ -248,6 +254,22 @@ def test_a_damaged_write_with_other_types_is_no_header(tmp_path: Path, fields: s
         linearizable(tmp_path, f'{{{fields}, "end": "2"}}\n{read}\n')
 
 
+@pytest.mark.parametrize(
+    "form",
+    [
+        '{"config": {"key": "a", "start": 0}, "history": [{"key": "a", "value": "1", "start": 0, "end": 3}, %s]}',
+        '{"history": [{"opp": "delete", "key": "a", "start": 0, "end": 3}, %s]}',
+        '{"history": [{"key": "a", "start": 0}, %s]}',
+        '{"history": [{"record": {"key": "[a]", "value": [1], "start": 0}}, {"record": %s}]}',
+        '{"writes": [{"key": "a", "value": "1", "start": 0, "end": 3}], "reads": [%s]}',
+        '{"first": {"key": "a", "value": "1", "start": 0, "end": 3}, "second": %s}',
+    ],
+)
+def test_a_record_without_its_operation_is_not_taken_for_settings(tmp_path: Path, form: str) -> None:
+    with pytest.raises(ConfigError, match=r"history:1: .*'op'"):
+        linearizable(tmp_path, form % json.dumps(LOST_WRITE[1]._asdict()))
+
+
 def test_a_later_record_that_is_not_json_is_refused(tmp_path: Path) -> None:
     write, read = (each._asdict() for each in LOST_WRITE)
     with pytest.raises(ConfigError, match="history:2: "):
@@ -286,6 +308,10 @@ def test_a_title_with_numbers_is_skipped_and_named(tmp_path: Path, title: str, t
         '{"start": 0, "end": 9, "result": "ok"}\n%s\n%s',
         '{"key": "a", "value": "0", "workload": {"type": "read", "key": "uniform"}}\n%s\n%s',
         "config = {'start': 1}\n%s\n%s",
+        '{"config": {"key": "a", "start": 0, "duration": 10}, "history": [%s, %s]}',
+        '{"run": {"config": {"key": "a[0]", "value": "0", "start": 0, "end": 9}}, "history": [%s, %s]}',
+        '{"clients": [{"client": 1, "start": 0, "end": 9}], "history": [%s, %s]}',
+        '{"test": "register", "key": "a", "start": 1735725600, "clients": 2}\n%s\n%s',
     ],
 )
 def test_a_header_is_not_a_record(tmp_path: Path, form: str) -> None:
