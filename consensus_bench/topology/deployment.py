@@ -17,7 +17,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.topology.matrix import Topology, folded, names_in, split_zone, zone_name
 
 MAX_ZONES: Final = len(ascii_lowercase)
-_COUNTED: Final = re.compile(r"(.+?)\s*[:*]\s*(\d+)")
+_COUNTED: Final = re.compile(r"(.+?)\s*[:*×]\s*(\d+)")
 
 
 class _SiteRequest(NamedTuple):
@@ -197,6 +197,7 @@ def matching_sites(topology: Topology, name: str, among: Sequence[str]) -> tuple
 
 
 def _parse_entry(topology: Topology, entry: str) -> list[_SiteRequest]:
+    entry = topology.printed_site(entry) or entry
     region, letter = split_zone(entry)
     if letter and (entry in topology.sites or region in topology.sites):
         return [_SiteRequest(topology.find(region), entry)]

@@ -81,7 +81,7 @@ def replicas_named(
     choices = f": choose from {', '.join(sites[r] for r in roles.full_voters(range(len(sites))))}{also}"
     if matches:
         raise ConfigError(f"{setting} '{name}' is a {_role_of(matches[0], roles)} and cannot lead{choices}")
-    is_known = matching_sites(topology, name, topology.sites)  # a site without a replica
+    is_known = matching_sites(topology, name, topology.sites) or topology.printed_site(name)  # but without a replica
     hint = choices if is_known else topology.did_you_mean(name, choices)
     raise ConfigError(f"{setting} '{name}' is not a replica's site{hint}")
 

@@ -84,7 +84,7 @@ def _site(topology: Topology, name: str) -> str:
     if name in topology.sites or split_zone(name)[0] in topology.sites:
         return name
     try:
-        return topology.find(name)[0]
+        return topology.printed_site(name) or topology.find(name)[0]
     except ConfigError:
         if not (bare := _PROVIDER.sub("", name)) or bare == name:
             raise
