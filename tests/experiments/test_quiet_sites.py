@@ -2,6 +2,8 @@
 
 import json
 import math
+import re
+from functools import partial
 
 import pandas as pd
 import pytest
@@ -20,10 +22,13 @@ from consensus_bench.experiments.runs.manifest import manifest_settings
 from consensus_bench.experiments.runs.runner import WorkerDied
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.runs.tables import SUMMARY, mean_over_sites_ms, summary_rows
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.caveats import unmeasured_sites
+from consensus_bench.report.common.setup.conditions import share_lines
 
 THREE = {"sites": "Virginia,Oregon,Dublin", "protocols": "raft"}
 TINY = {**THREE, "client_sites": "Virginia=9998,Oregon,Dublin", "rate": 300, "duration": 11}
@@ -132,6 +137,61 @@ def test_a_study_replaces_only_its_own_runs_for_a_new_limit(tmp_path):
 
     consensus_bench.study({"size": [16, 32]}, **given)
     assert {*tmp_path.glob("runs/*.msgpack")} == runs
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_a_replacement_keeps_the_precision_also_if_interrupted(tmp_path, monkeypatch, caplog):
+    def stop_among_further_seeds(runs, *others, run_locally=study_run._run_locally):
+        if max(run.work.seed for run in runs) > 5:
+            raise KeyboardInterrupt
+        return run_locally(runs, *others)
+
+    given = TINY | {"rate": 200, "duration": 3, "precision": 20, "out": tmp_path, "jobs": 1}
+    study = partial(consensus_bench.study, {"size": [16]}, **given)
+    finished = study().results
+    former_runs = {*tmp_path.glob("runs/*.msgpack")}
+    assert len(former_runs) == 10
+
+    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
+        patch.setattr(study_run, "_run_locally", stop_among_further_seeds)
+        study(limits=["p50_ms=900"])
+    assert consensus_bench.load(tmp_path).equals(finished)
+    assert {*tmp_path.glob("runs/*.msgpack")} == former_runs
+
+    assert study(limits=["p50_ms=900"]).results["seed"].nunique() == 10
+    assert former_runs.isdisjoint(tmp_path.glob("runs/*.msgpack"))
+    assert "replaced" in caplog.text
+    assert study(limits=["p50_ms=900"]).reused
+
+
+@pytest.mark.slow
+def test_a_comparison_says_when_a_limit_replaces_its_runs(tmp_path, caplog):
+    given = TINY | {"duration": 2, "runs": 1, "no_sweeps": True, "out": tmp_path, "jobs": 1}
+    for limits, is_replaced in (((), False), (["p50_ms=900"], True), (["p50_ms=800"], False)):
+        caplog.clear()
+        consensus_bench.compare(**given, limits=limits)
+        assert ("replaced" in caplog.text) == is_replaced
+
+
+@pytest.mark.parametrize(
+    ("given", "percents"),
+    [
+        (TINY, []),
+        (TINY | {"limits": "p99_ms=400"}, [0.02, 100 * 2 * 47 / 3000]),
+        (TINY | {"faults": "crash:leader@5"}, [0.02, 100 * 2 * TENTH]),
+        (TINY | {"faults": "crash:leader@5", "rate": 0}, []),
+        (UNEVEN | {"faults": "crash:leader@5"}, []),
+    ],
+    ids=["default", "limit", "fault", "closed loop", "larger shares"],
+)
+def test_a_raised_load_is_stated_without_a_warning(given, percents):
+    setup = prepare(sized(**given))
+    manifest = Manifest.of({"kind": "compare", "scenario": setup.scenario.identity()} | manifest_settings(setup))
+    notes = notes_among(share_lines(manifest))
+    stated = [float(number) for note in notes for number in re.findall(r"\d[\d.]*", note.fact)]
+    assert stated == approx(percents, rel=0.05)
+    assert {note.kind for note in notes} <= {"condition"}
 
 
 def stored(folder, scenario, version="0.15.0"):
