@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
-from statistics import fmean
 from typing import Final
 
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
+from consensus_bench.experiments.metrics.weighted import mean_of_sites
 from consensus_bench.simulation.faults.kinds import Crash
 
 FAULT_LATENCIES: Final = {
@@ -26,7 +27,8 @@ def latencies_by_site(trial: Trial, cost: FaultImpact, shares: Mapping[str, floa
     surviving = _surviving_sites(trial, cost)
     weights = [shares.get(site, 1.0) for site in surviving]
     by_column = zip(*(found[site] for site in surviving), strict=True)
-    return found | {ALL: [None if None in means else fmean(means, weights) for means in by_column]}
+    means = (mean_of_sites(column, weights, if_missing="no mean") for column in by_column)
+    return found | {ALL: [None if math.isnan(mean) else mean for mean in means]}
 
 
 def _surviving_sites(trial: Trial, cost: FaultImpact) -> list[str]:
