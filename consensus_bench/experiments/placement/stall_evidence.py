@@ -91,18 +91,31 @@ def pooled(disks: Sequence[Stalls]) -> Pool:
     """
     fsyncs_per_s = _fsyncs_per_s(disks)
     observed = _observed([*map(MemberStalls.of, disks)], fsyncs_per_s)
-    slow_s = min(observed[0].above, key=lambda bound: abs(math.log(bound)), default=1.0)
-    slow = [(each, rates_of(_count_above(each.above, slow_s), each.seconds)) for each in observed]
-    members = [_member(each, slow_s, _is_worse(each, rates, slow)) for each, rates in slow]
+    slow_s = _bound_nearest_a_second(observed[0])
+    members = _members(observed, slow_s)
 
     pool = [each for each, member in zip(observed, members, strict=True) if not member.is_worse]
-    seconds = _time_of_any(pool)
+    assumed = None if all(disk.seconds for disk in disks) else fsyncs_per_s
+    return _pool(pool, Evidence(_time_of_any(pool), slow_s, members, assumed))
+
+
+def _bound_nearest_a_second(member: _Observed) -> float:
+    """Nearness is a ratio, because the bounds of the buckets double: 0.5 s is as near as 2 s."""
+    return min(member.above, key=lambda bound: abs(math.log(bound)), default=1.0)
+
+
+def _members(observed: Sequence[_Observed], slow_s: float) -> list[Member]:
+    """Judge each member by its rate of stalls over ``slow_s``."""
+    slow = [(each, rates_of(_count_above(each.above, slow_s), each.seconds)) for each in observed]
+    return [_member(each, slow_s, _is_worse(each, rates, slow)) for each, rates in slow]
+
+
+def _pool(pool: Sequence[_Observed], evidence: Evidence) -> Pool:
+    """Scale the total counts to those of one member that ran for all the time of the ``evidence``."""
     total_s = sum(each.seconds for each in pool)
     counts = {bound: sum(_count_above(each.above, bound) for each in pool) for bound in _shared_bounds(pool)}
-    rates = {bound: rates_of(count * seconds / total_s, seconds) for bound, count in counts.items()}
-
-    assumed = None if all(disk.seconds for disk in disks) else fsyncs_per_s
-    return Pool(rates, sum(each.disk.fsyncs for each in pool) / total_s, Evidence(seconds, slow_s, members, assumed))
+    rates = {bound: rates_of(count * evidence.seconds / total_s, evidence.seconds) for bound, count in counts.items()}
+    return Pool(rates, sum(each.disk.fsyncs for each in pool) / total_s, evidence)
 
 
 def _fsyncs_per_s(disks: Sequence[Stalls]) -> float:
