@@ -4,6 +4,7 @@ import shutil
 
 import numpy as np
 import pandas as pd
+import pyarrow as pa
 import pytest
 from blank_figures import skip_reports
 
@@ -11,10 +12,12 @@ import consensus_bench
 from consensus_bench import ConfigError, load_topology
 from consensus_bench.api.held_inputs import with_held_inputs
 from consensus_bench.api.keywords import plain
-from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.config.held_tables import with_table_labels
+from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.user_processes import process_spec
 from consensus_bench.simulation.processes import find_process
+from consensus_bench.topology import frames
 
 SITES = ["ams", "lon", "nyc"]
 TINY = {"protocols": ["raft"], "clients": 1, "runs": 1, "duration": 2, "warmup": 0.5, "jobs": 1}
@@ -46,6 +49,77 @@ def test_every_form_of_a_matrix_has_its_round_trips(rtt):
         found = saved_topology(topology=form, sites=SITES).to_frame()
         assert (found.loc[SITES, SITES] == rtt).all(axis=None)
     assert saved_topology(topology=rtt.to_numpy()).rtt("site2", "site3") == 70
+
+
+@pytest.mark.parametrize(("title", "expected_ms"), [("rtt_us", 0.008), ("one_way_ms", 16)])
+def test_a_pivot_keeps_its_unit_and_names(rtt, title, expected_ms):
+    pairs = rtt.rename_axis(index="src", columns="dst").stack().reset_index(name=title)
+    pivots = [pairs.pivot(index="src", columns="dst"), pairs.pivot_table(index="src", columns="dst", aggfunc=["mean"])]
+    for pivot in pivots:
+        topology = load_topology(pivot)
+        assert topology.sites == tuple(SITES)
+        assert topology.rtt("ams", "lon") == expected_ms
+
+
+def test_sites_never_rename_a_table_that_has_names(rtt):
+    pairs = rtt.rename_axis(index="src", columns="dst").stack().reset_index(name="rtt_ms")
+    three_pairs = pd.DataFrame(pairs.query("src < dst").to_numpy().tolist())
+    for form in [pd.DataFrame(rtt.to_numpy(), SITES), rtt.stack(), three_pairs, pa.Table.from_pandas(pairs)]:
+        found = saved_topology(topology=form, sites=SITES[::-1]).to_frame()
+        assert [found.loc["ams", "lon"], found.loc["lon", "nyc"], found.loc["nyc", "ams"]] == [8, 70, 75]
+
+
+def test_sites_name_a_table_that_has_none(rtt):
+    values = rtt.to_numpy()
+    as_text = (rtt.astype(str) + " ms").to_numpy()
+    for form in [pd.DataFrame(values, columns=[0, 1, 2]), pd.DataFrame(values).rename_axis("src"), as_text]:
+        assert saved_topology(topology=form, sites=SITES).to_frame().loc[SITES, SITES].eq(rtt).all(axis=None)
+
+
+@pytest.mark.parametrize(
+    ("sites", "names"),
+    [
+        (["ams:3", "lon", "nyc"], SITES),
+        ("ams*2,lon,ams,nyc", SITES),
+        (["a:2379", "b:2379", "c:2379"], ["a:2379", "b:2379", "c:2379"]),
+    ],
+)
+def test_a_count_is_no_part_of_the_name_of_a_row(rtt, sites, names):
+    assert [*saved_topology(topology=rtt.to_numpy(), sites=sites).sites] == names
+
+
+def test_an_oversized_table_is_refused_before_it_is_converted(monkeypatch):
+    monkeypatch.setattr(frames, "_encoded", None)
+    with pytest.raises(ConfigError, match="10,000,000 cells"):
+        load_topology(np.ones((3300, 3300), dtype=np.int8), table={"unit": "ms"})
+    with pytest.raises(ConfigError, match="256 MiB"):
+        with_held_inputs({"workload": pd.DataFrame({"key": pd.Categorical(["k" * 1000]).repeat(300_000)})})
+
+
+def test_a_trace_has_no_limit_on_its_cells(monkeypatch):
+    monkeypatch.setattr(frames, "MAX_CELLS", 3)
+    trace = pd.DataFrame({"time_s": [0, 1], "operation": "put", "key": "k"})
+    assert pd.read_csv(with_held_inputs({"workload": trace})["workload"]).equals(trace)
+
+
+@pytest.mark.slow
+def test_a_result_says_how_a_frame_was_read_if_that_was_assumed(rtt):
+    reading = load_topology(rtt).reading
+    result = consensus_bench.compare(topology=rtt, **TINY, no_sweeps=True)
+    assert [note.kind for note in result.notes if reading in note] == ["condition"]
+    assert reading in " ".join(repr(result).split())
+
+    stated = rtt.rename_axis("rtt_ms")
+    result = consensus_bench.compare(topology=stated, **TINY, no_sweeps=True)
+    assert load_topology(stated).reading not in " ".join(result.notes)
+
+
+def test_options_take_every_line_of_set():
+    lines = ["profile.fsync_ms=30", "workload.think_ms=30", "raft.pre_vote=false"]
+    expected = Source({}).settings(Scenario, {"set": lines})
+    assert expected.workload.think_ms == 30
+    for given in ({"options": lines}, {"options": lines[0], "set": lines[1:]}):
+        assert Source({}).settings(Scenario, given) == expected
 
 
 def test_a_topology_keeps_its_directions_and_statistics():
