@@ -39,6 +39,11 @@ class MiniRaft(Replica):
     messages = (RequestVote, Vote, Forward, Append, AppendReply)
     durable = ("term", "voted_for", "log")
     adopts = "log"
+    executes_only_chosen = True  # only durable copies count towards a commit, the leader's own too
+
+    @classmethod
+    def responds_on_quorum(cls, options):
+        return cls.executes_only_chosen  # as in raft, a response need not wait for this replica's pending writes
 
     def __init__(self, me, cluster, options):
         super().__init__(me, cluster, options)
@@ -148,9 +153,11 @@ class MiniRaft(Replica):
         ctx.persist(index, entry)
 
     def replicate(self, ctx):
+        # The followers write while the leader does, once an entry of this term would survive its restart (see on_vote).
+        send = ctx.send_unsynced if self.match_index[self.me] else ctx.send
         for peer in self.others:
             first, self.next_index[peer] = self.next_index[peer], len(self.log)
-            ctx.send(peer, Append(self.term, self.entry_id(first - 1), tuple(self.log[first:]), self.commit_index))
+            send(peer, Append(self.term, self.entry_id(first - 1), tuple(self.log[first:]), self.commit_index))
 
     def on_append(self, ctx, source, message):
         if current := self.update_term(ctx, message.term):
