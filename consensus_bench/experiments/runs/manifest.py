@@ -120,7 +120,7 @@ def _replay(setup: Setup, run: Run, command: Callable[[Scenario], str]) -> str:
 
 
 def _leaders(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[str, str | None]:
-    """Return the site of each protocol's leader, or None unless exactly one replica was ever elected.
+    """Return the site of each protocol's leader, or None unless exactly one replica ever led.
 
     Only runs with the same purpose as ``runs[0]`` count. In a comparison, that excludes sweeps and crash trials.
     """
@@ -128,7 +128,7 @@ def _leaders(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[
     for run in runs:
         numbers = results[run.key].numbers if run.key in results else None
         if run.purpose == runs[0].purpose and numbers is not None:
-            seen[run.protocol] |= {replica for _, replica in numbers.elections}
+            seen[run.protocol] |= {replica for _, replica in numbers.elections} | {*numbers.unelected_leaders}
     for entry in filter(setup.has_several_groups, setup.entries):
         seen[entry.label].clear()
     return {
@@ -210,6 +210,7 @@ def _protocol_settings(setup: Setup) -> dict[str, Any]:
         "options": {entry.label: msgspec.to_builtins(entry.all_options(size)) for entry in entries},
         "leaderless": [entry.label for entry in entries if not entry.protocol.has_leader],
         "tolerates": {entry.label: entry.tolerates(size) for entry in entries},
+        "responds_on_quorum": {e.label: bool(e.protocol.responds_on_quorum(e.all_options(size))) for e in entries},
     }
 
 
