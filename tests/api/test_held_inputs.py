@@ -114,6 +114,14 @@ def test_a_result_says_how_a_frame_was_read_if_that_was_assumed(rtt):
     assert load_topology(stated).reading not in " ".join(result.notes)
 
 
+@pytest.mark.slow
+def test_a_study_says_which_of_its_frames_needed_an_assumption(rtt, monkeypatch):
+    skip_reports(monkeypatch)
+    result = consensus_bench.study({"topology": {"bare": rtt, "titled": rtt.rename_axis("rtt_ms")}}, **TINY)
+    [line] = [line for line in result.setup_lines() if load_topology(rtt).reading in line]
+    assert "bare" in line and "titled" not in line
+
+
 def test_options_take_every_line_of_set():
     lines = ["profile.fsync_ms=30", "workload.think_ms=30", "raft.pre_vote=false"]
     expected = Source({}).settings(Scenario, {"set": lines})

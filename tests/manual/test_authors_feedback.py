@@ -7,6 +7,9 @@ import pytest
 from released import invoke
 
 import consensus_bench
+from consensus_bench.checking.harness.events import Event
+from consensus_bench.checking.harness.manual import ManualNetwork
+from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.runs.tables import COSTS
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
@@ -43,7 +46,7 @@ def test_an_exception_is_shown_once_with_the_users_line():
         assert [text.count(part) for part in ("JSONDecodeError", place, "loads(command.kind)")] == [1, 1, 1]
     assert "JSONDecodeError" not in json.dumps(result.to_dict()["warnings"])
 
-    printed = invoke("compare", result.folder / "scenario.toml", "--runs", 1, "--jobs", 1, "--no-report")
+    printed = invoke("compare", result.folder / "scenario.toml", "--jobs", 1, "--no-report")
     assert printed.output.count(place) == 1
 
 
@@ -91,3 +94,15 @@ def test_mini_raft_equals_raft_where_the_disk_decides(fsync_ms):
     load = {"sites": "Virginia:3", "clients": None, "rate": 1000, "duration": 1, "profile": {"fsync_ms": fsync_ms}}
     means = compare("raft", MINI_RAFT, **load).scores["execute_mean_ms"]
     assert means["mini-raft"] == pytest.approx(means["raft"], rel=0.03)
+
+
+@pytest.mark.parametrize("loses_its_writes", [False, True])
+def test_a_new_mini_raft_leader_sends_no_entry_that_a_restart_could_lose(loses_its_writes):
+    """Otherwise it could win the same term again with duplicated votes, and propose something else."""
+    net = ManualNetwork(MINI_RAFT, strict=True)
+    net.fire(0, "election")
+    net.deliver(0, 1, "RequestVote")
+    [vote] = [each for each in net.in_flight() if each.kind == "Vote"]
+    net.execution.take(Event("deliver", 0, (1, vote.decode(find_protocol(MINI_RAFT))), durable=not loses_its_writes))
+    appends = [each for each in net.in_flight() if each.kind == "Append"]
+    assert len(appends) == (0 if loses_its_writes else 2)

@@ -208,7 +208,10 @@ def test_a_write_only_history_is_reported_as_vacuous() -> None:
 def test_a_protocol_exception_is_reported_with_its_traceback() -> None:
     result, _ = measure(run_of(protocols=[f"{BROKEN}:Crashes"]))
     assert result.violated
-    assert [(check.property, check.detail) for check in result.checks] == [(NO_ERROR, "ZeroDivisionError: planted")]
+    [check] = result.checks
+    assert check.property == NO_ERROR
+    assert check.detail.startswith("ZeroDivisionError: planted (broken_protocols.py, line ")
+    assert check.detail.endswith('in _position: raise ZeroDivisionError("planted"))')
     assert "in _position" in result.error
 
 
