@@ -1,0 +1,86 @@
+"""Generate results/real-code: the response time of two models of real code, for the README.
+
+These are the runs behind three rows of ``consensus-bench compare --protocols raft-etcd,epaxos-imdea --runs 9``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+import pandas as pd
+
+from consensus_bench.experiments.comparison.causes import GIVEN
+from consensus_bench.experiments.comparison.heavy_load import HEAVY_LOAD
+from consensus_bench.experiments.comparison.workloads import alternatives
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.run_list import Run, plan
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.metrics.weighted import weighted_over_runs
+from consensus_bench.experiments.runs.measure import measure, window_of
+from consensus_bench.experiments.runs.tables import write_csv
+from tools.results.pages import RESULTS, table
+
+FILE: Final = RESULTS / "real-code/latency.csv"
+_SEEDS: Final = 9
+_PROTOCOLS: Final = ("raft-etcd", "epaxos-imdea")
+_WORKLOADS: Final = (GIVEN, HEAVY_LOAD, "hot_key")
+_STEADY: Final = 0.05
+"""A mean is marked as uncertain if a seed differs from it by more than this fraction."""
+_COLUMNS: Final = ("protocol", "workload", "offered_ops", "conflict_percent", "seed", "sites_mean_ms", "sites_p99_ms")
+
+
+def _runs() -> Iterator[tuple[str, Run]]:
+    """Yield each run with its workload. Raft has none on the hot key, because its keys do not matter."""
+    setup = prepare(make_scenario({"protocols": [*_PROTOCOLS], "seeds": _SEEDS}))
+    yield from ((GIVEN, run) for run in plan(setup) if run.purpose == "main")
+    for row in alternatives(setup):
+        if row.name in _WORKLOADS:
+            yield from ((row.name, run) for run in row.runs)
+
+
+def _simulate(file: Path) -> None:
+    rows = []
+    for name, run in _runs():
+        result, operations = measure(run)
+        if result.numbers is None:
+            raise RuntimeError(f"{run.key} failed a check")
+        ms = weighted_over_runs([(operations, window_of(run.settings))], run.shares)
+        workload = run.settings.workload
+        conditions = (run.protocol, name, workload.rate or None, workload.conflict, run.seed)
+        rows.append((*conditions, round(ms["sites_mean_ms"], 1), round(ms["sites_p99_ms"], 1)))
+    write_csv(file, _COLUMNS, rows)
+
+
+def _cell(seeds_ms: pd.Series[float]) -> str:
+    mean_ms = seeds_ms.mean()
+    is_uncertain = (seeds_ms - mean_ms).abs().max() > _STEADY * mean_ms
+    return f"{'~' if is_uncertain else ''}{mean_ms:.0f}"
+
+
+def real_code_table(runs: pd.DataFrame) -> str:
+    """Give the mean of all seeds. The p99 of ``epaxos-imdea`` varies too much between seeds to be quoted."""
+    rows = []
+    for protocol in _PROTOCOLS:
+        cells = runs[runs["protocol"] == protocol].groupby("workload")["sites_mean_ms"].agg(_cell)
+        rows.append([f"`{protocol}`", *(cells.get(name, cells[GIVEN]) for name in _WORKLOADS)])
+
+    loads = ("Default load", f"{runs['offered_ops'].max():,.0f} ops/s", f"{runs['conflict_percent'].max():g} % hot key")
+    seeds = runs["seed"].nunique()
+    caption = f"Two models of real code, by mean response time in ms ({seeds} seeds, `make results NAME=real-code`):"
+    return f"{caption}\n\n{table(['', *loads], rows)}"
+
+
+def no_lead_under_load(runs: pd.DataFrame) -> str:
+    """Return the README's sentence on the higher load. Raises ``ValueError`` if the results do not support it."""
+    loaded = runs[runs["workload"] == HEAVY_LOAD]
+    ms = loaded.groupby("protocol")["sites_mean_ms"].mean()
+    if ms["epaxos-imdea"] < ms["raft-etcd"]:
+        raise ValueError("the results do not support: epaxos-imdea has no lead under load")
+    return f"At {loaded['offered_ops'].max():,.0f} ops/s, `epaxos-imdea` has no lead."
+
+
+if __name__ == "__main__":
+    FILE.parent.mkdir(exist_ok=True)
+    _simulate(FILE)
