@@ -112,7 +112,8 @@ def operation_path(response: Sent, due_ns: int, handlers: Sequence[Call], sites:
 
     A call's cause is followed if it goes back to a call that handled the operation. Otherwise something else set the
     operation going again, such as the timer of a batch or the commit of a dependency. The path then names that event,
-    and continues from the previous call that handled the operation at the same replica.
+    and continues from the previous call that handled the operation at the same replica. If a shared timer commits the
+    operation, the path continues from the last vote, which need not carry the command.
     """
     involved = set(handlers)
     call = response.by
@@ -133,10 +134,19 @@ def operation_path(response: Sent, due_ns: int, handlers: Sequence[Call], sites:
             text = f"{name}: {reason}" if reason else name
             short_name = name if reason else ""
             waits.append(text)
+            is_vote_timer = call.kind == "timer" and response.message in call.committed
             parts.insert(0, Part(call.at_ns, text, call.replica, is_delay=True, name=short_name))
-            call = previous
+            call = _last_reply(previous, call) if is_vote_timer else previous
 
     return path_of(due_ns, calls[::-1], parts, waits[::-1])
+
+
+def _last_reply(start: Call, end: Call) -> Call:
+    """Return the last call at the replica of ``start`` that its messages cause before ``end``, or else ``start``."""
+    reached = [start]
+    for call in reached:
+        reached += (sent.handled for sent in call.sent if sent.handled and sent.handled.number < end.number)
+    return max((call for call in reached if call.replica == start.replica), key=lambda call: call.number)
 
 
 def _is_own_cause(call: Call, previous: Call, command: Command, due_ns: int, involved: set[Call]) -> bool:

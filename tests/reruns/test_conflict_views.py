@@ -123,3 +123,13 @@ def test_the_scenes_of_the_previous_format_are_still_read(calm, tmp_path):
     file = folder / "scenes.json"
     file.write_text(json.dumps(json.loads(file.read_text()) | {"format": 2}))
     assert read_scenes(folder) == expected is not None
+
+
+@pytest.mark.slow
+def test_a_shared_timer_is_blamed_only_for_the_time_after_the_last_vote(tmp_path):
+    settings = {"sites": ["eu-central-1:3"], "profile": {"fsync_ms": 3}, "clients": 4, "warmup": 0.1, "duration": 0.3}
+    consensus_bench.compare(**SMALL | settings, protocols=["epaxos"], conflict=0, out=tmp_path)
+    paths = [view(tmp_path, percentile=percent).scenes[0].panels[0].path for percent in range(30, 100, 10)]
+    waits_ms = [leg.t1 - leg.t0 for path in paths for leg in path if "votes timer" in leg.text]
+    assert waits_ms and max(waits_ms) <= 3.001, "the timer is set to one fsync"
+    assert all("PreAcceptOk" in [leg.text for leg in path] for path in paths)
