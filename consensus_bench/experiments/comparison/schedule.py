@@ -9,7 +9,12 @@ from msgspec.structs import replace
 from consensus_bench.experiments.comparison.crash_trials import CrashTrials
 from consensus_bench.experiments.comparison.published_order import published_runs
 from consensus_bench.experiments.comparison.saturation import saturated_protocols
-from consensus_bench.experiments.comparison.workloads import alternatives, light_alternatives, with_rotated_keys
+from consensus_bench.experiments.comparison.workloads import (
+    alternatives,
+    light_alternatives,
+    with_free_fsyncs,
+    with_rotated_keys,
+)
 from consensus_bench.experiments.config.chosen import has_default_clients
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Purpose, Run, expected_utilization, plan
@@ -38,7 +43,7 @@ class Schedule:
         self.crashes = CrashTrials(setup, parts)
         self.published = published_runs(setup)
         self.alternatives = alternatives(setup)
-        self.rotated = with_rotated_keys(setup)
+        self.rotated = with_rotated_keys(setup) + with_free_fsyncs(setup)
         self.light_clients = 0
         self._seeds = setup.scenario.seeds
         self._parts = parts
@@ -102,6 +107,7 @@ class Schedule:
         self.published = [replace(run, key=f"light-{run.key}") for run in published_runs(light)]
         if not (scenario.faults or scenario.nemesis or scenario.processes):  # a row does not record availability
             self.alternatives = light_alternatives(light)
+            self.rotated = with_rotated_keys(self.setup) + with_free_fsyncs(light)
 
 
 class Stages:

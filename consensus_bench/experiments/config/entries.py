@@ -44,7 +44,7 @@ from consensus_bench.topology.closed_forms import Roles
 BEST_READS = "best"
 """The value of the option ``reads`` that stands for a protocol's first mode in ``_FASTEST_READS``."""
 _FASTEST_READS = ("lease", "quorum", "index", "log")
-_ONLY_READS = {"raft-etcd": "index"}
+_ONLY_READS = {"raft-etcd": "index", "raft-hashicorp": "index"}
 """The presets whose system has a single mode of linearizable reads, although the simulator accepts others."""
 PREREQUISITES: dict[str, tuple[str, object]] = {
     "clock_drift_bound": ("reads", "lease"),

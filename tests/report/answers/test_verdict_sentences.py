@@ -1,6 +1,7 @@
 """Each decision gets the claim that its samples support. The expected numbers are worked out by hand."""
 
 import math
+import re
 from types import SimpleNamespace
 
 import numpy as np
@@ -91,6 +92,19 @@ def test_a_verdict_on_latency(decision, text):
 )
 def test_an_exception_says_how_far_the_usual_winner_falls_behind(decision, text):
     assert latency_exception(latency([60, 100]), decision, "here") == text
+
+
+@pytest.mark.parametrize(
+    ("usual", "decision", "claims"),
+    [
+        (latency([100, 100], [150, 200]), latency([150, 100], [240, 200]), ["p99", "20"]),
+        (latency([100, 100], [150, 200]), latency([150, 100], [200, 200]), ["no clear lead", "p99", "mean", "50"]),
+        (latency([60, 100], [150, 200]), latency([150, 100], [240, 200]), ["mean", "50"]),
+        (latency([60, 100], [150, 200]), latency([100, 100], [240, 200]), ["no clear lead", "mean", "p99", "20"]),
+    ],
+)
+def test_an_exception_first_says_what_becomes_of_the_usual_lead(usual, decision, claims):
+    assert re.findall(r"no clear lead|mean|p99|\d+", latency_exception(usual, decision, "here")) == claims
 
 
 @pytest.mark.parametrize("usual", [latency([100, 100, 100]), latency([60, 60, 100])])
