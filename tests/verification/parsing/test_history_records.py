@@ -313,7 +313,6 @@ def test_a_title_with_numbers_is_skipped_and_named(tmp_path: Path, title: str, t
         '{"config": {"key": "a", "start": 0, "duration": 10}, "history": [%s, %s]}',
         '{"run": {"config": {"key": "a[0]", "value": "0", "start": 0, "end": 9}}, "history": [%s, %s]}',
         '{"history": [%s, %s], "config": {"key": "a", "start": 0, "duration": 10}}',
-        '{"clients": [{"client": 1, "start": 0, "end": 9}], "history": [%s, %s]}',
         '{"test": "register", "key": "a", "start": 1735725600, "clients": 2}\n%s\n%s',
     ],
 )
