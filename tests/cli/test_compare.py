@@ -239,7 +239,7 @@ def test_standard_output_is_pure_json(tmp_path: Path) -> None:
     found = json.loads(invoke(*QUICK, "--out", str(tmp_path / "run"), "--json").stdout)
     assert found["ok"] is True
     assert found["violations"] == []
-    assert found["leaders"] == {"fixed-primary": None}  # it reports no leader
+    assert found["leaders"] == {"fixed-primary": "us-east-1"}  # it reports no election
     assert {row["protocol"] for row in found["summary"]} == {"fixed-primary"}
     assert all(row["count"] > 0 and row["p50_ms"] > 0 for row in found["summary"])
 
