@@ -12,15 +12,15 @@ import msgspec
 import consensus_bench
 from consensus_bench.api.keywords import accepts_flag_names, converted
 from consensus_bench.api.progress import progress_or_default
-from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.api.uncompiled import call_uncompiled, spec_to_check
 from consensus_bench.checking.report import soak as report
 from consensus_bench.checking.soak import campaign
 from consensus_bench.checking.soak.failures import Failure
 from consensus_bench.contract import Replica
 from consensus_bench.contract.errors import ConfigError, at_least
 from consensus_bench.experiments.config.flag_values import settings_of
-from consensus_bench.experiments.runs.runner import Progress, silent
-from consensus_bench.experiments.runs.user_protocols import spec_of
+from consensus_bench.experiments.runs.in_memory import held_in
+from consensus_bench.experiments.runs.runner import Progress, pool_size, silent
 from consensus_bench.report.common.pages.folder import Analysis
 
 if TYPE_CHECKING:
@@ -84,13 +84,13 @@ def soak(
     at_least(0, jobs=jobs)
     if on_violation is not None and not callable(on_violation):
         raise ConfigError(f"on_violation = {on_violation!r}: expected a function(failure)")
-    spec = spec_of(protocol)
+    spec = spec_to_check(protocol, has_workers=pool_size(jobs or 0, 2) > 1)
     fixed = settings_of(spec, options)
     test = converted(
         campaign.Soak,
         protocol=spec, runs=runs, seed=seed, replicas=replicas, options=fixed, shrink=shrink, fail_fast=fail_fast,
     )  # fmt: skip
-    run = partial(_run, test, Path(out) if out else None, jobs or 0)
+    run = partial(_run, test, Path(out) if out else None, 1 if held_in(spec) else jobs or 0)
     notify = on_violation or _ignore
 
     if not consensus_bench.IS_COMPILED:

@@ -13,7 +13,7 @@ import msgspec
 from consensus_bench.api.keywords import configured, expands
 from consensus_bench.api.origins import origin_of_call
 from consensus_bench.api.settings import LivenessSettings
-from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.api.uncompiled import call_uncompiled, spec_to_check
 from consensus_bench.checking.explorer.chain import SCHEDULES
 from consensus_bench.checking.explorer.fairness import FAIRNESS, Lasso, fair_lasso
 from consensus_bench.checking.explorer.liveness import Graph, LivenessSearch
@@ -26,7 +26,6 @@ from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_output, images, writing
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 from consensus_bench.experiments.config.flag_values import check_choice, make_folder, settings_of
-from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.report.common.pages.origin import Origin
 
 NEVER: Final = {"chosen": "livelock, no value is chosen", "elected": "livelock, no leader is elected"}
@@ -70,7 +69,7 @@ def liveness(protocol: str | type[Replica] = "basic-paxos", **settings: Unpack[L
     given = configured(Liveness, settings)
     for name in given.fairness:
         check_choice("--fairness", name, FAIRNESS)
-    refuse_hosted(spec := spec_of(protocol), "liveness")
+    refuse_hosted(spec := spec_to_check(protocol), "liveness")
     folder = Path(given.out) if given.out else None
     name = find_protocol(spec).name
     if name in SCHEDULES and given != Liveness(out=given.out):

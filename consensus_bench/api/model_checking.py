@@ -11,7 +11,7 @@ import msgspec
 from consensus_bench.api.keywords import configured, expands
 from consensus_bench.api.settings import ExploreSettings
 from consensus_bench.api.traces import TraceResult, check_diagram_output, write_diagram
-from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.api.uncompiled import call_uncompiled, spec_to_check
 from consensus_bench.checking.explorer import campaign
 from consensus_bench.checking.explorer.bounds import Bounds, Exploration
 from consensus_bench.checking.explorer.prefix import read_prefix, split_prefix
@@ -26,7 +26,8 @@ from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_not_input, check_trace_output
 from consensus_bench.contract.registry import find_protocol, refuse_hosted
 from consensus_bench.experiments.config.flag_values import make_folder, settings_of
-from consensus_bench.experiments.runs.user_protocols import spec_of
+from consensus_bench.experiments.runs.in_memory import held_in
+from consensus_bench.experiments.runs.runner import pool_size
 from consensus_bench.experiments.upgrades.scenarios import print_note
 
 SET_BY_TRACE = ("replicas", "commands", "reads", "first_leader")
@@ -135,7 +136,8 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
         for name in SET_BY_TRACE:
             if getattr(bounds, name) != getattr(Bounds(), name):
                 raise ConfigError(f"{name}=... and after=... cannot be combined: the trace determines this setting")
-    refuse_hosted(spec := spec_of(protocol), "explore")
+    spec = spec_to_check(protocol, has_workers=given.runs is not None and pool_size(given.jobs, 2) > 1)
+    refuse_hosted(spec, "explore")
     after_file = None if after is None else split_prefix(after)[0]
     if trace is not None:
         make_folder("--trace", Path(trace).parent)
@@ -144,7 +146,8 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
             check_not_input(Path(trace), after_file)
         if draw:
             check_diagram_output(Path(trace))
-    walks = None if given.runs is None else Plan(given.runs, given.steps, given.seed, given.jobs)
+    jobs = 1 if held_in(spec) else given.jobs
+    walks = None if given.runs is None else Plan(given.runs, given.steps, given.seed, jobs)
     prefix = None if after is None else call_uncompiled(partial(_read_prefix, after, spec))
     report = call_uncompiled(
         partial(campaign.explore, spec, bounds, settings_of(spec, given.options), given.properties, walks, prefix)

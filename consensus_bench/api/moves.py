@@ -7,10 +7,9 @@ from pathlib import Path
 
 import msgspec
 
-from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.api.uncompiled import call_uncompiled, spec_to_check
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.contract import Replica
-from consensus_bench.experiments.runs.user_protocols import spec_of
 
 
 class MovesResult(msgspec.Struct, frozen=True):
@@ -44,7 +43,7 @@ def play_moves(file: str | Path, level: str | type[Replica] | None = None) -> Mo
     >>> consensus_bench.play_moves("moves.txt").is_won
     False
     """
-    return call_uncompiled(partial(_play, Path(file), spec_of(level) if isinstance(level, type) else level))
+    return call_uncompiled(partial(_play, Path(file), spec_to_check(level) if isinstance(level, type) else level))
 
 
 def _play(file: Path, name: str | None) -> MovesResult:

@@ -13,6 +13,10 @@ from typing import TypeVar
 
 import consensus_bench
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.registry import protocol_names
+from consensus_bench.experiments.runs.in_memory import held_in
+from consensus_bench.experiments.runs.patches import refuse_lost_patches
+from consensus_bench.experiments.runs.user_protocols import saved_spec, spec_of
 
 R = TypeVar("R")
 
@@ -41,6 +45,19 @@ def call_uncompiled(function: Callable[[], R]) -> R:
     if isinstance(result, ConfigError):
         raise result
     return result
+
+
+def spec_to_check(protocol: object, *, has_workers: bool = False) -> str:
+    """Like ``spec_of``, but refuse what ``call_uncompiled`` or its workers would not run as it is."""
+    if consensus_bench.IS_COMPILED and isinstance(protocol, type) and not saved_spec(protocol):
+        raise ConfigError(
+            f"{protocol.__name__} cannot be rebuilt from its source, which the compiled engine needs for this call; "
+            "define it in a file, or start Python with CONSENSUS_BENCH_PURE=1"
+        )
+    spec = spec_of(protocol)
+    if isinstance(protocol, type) or spec in protocol_names():
+        refuse_lost_patches([spec], has_workers=has_workers and not held_in(spec))
+    return spec
 
 
 def _serve(file: Path) -> None:

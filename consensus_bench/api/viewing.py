@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 
-from consensus_bench.api.uncompiled import call_uncompiled
+from consensus_bench.api.uncompiled import call_uncompiled, spec_to_check
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.output import check_output, writing
@@ -21,7 +21,6 @@ from consensus_bench.contract.signatures import VIEW
 from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.flag_values import check_choice, names
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
-from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.report.common.drawing.style import displayable
 from consensus_bench.report.common.pages.origin import Origin
 from consensus_bench.report.player.figure import operations_figure
@@ -200,7 +199,7 @@ def _single_scene(
     if isinstance(source, AttackResult) or is_attack:
         return call_uncompiled(partial(_attack_scene, source if isinstance(source, AttackResult) else str(source)))
     if isinstance(source, type):
-        return call_uncompiled(partial(lesson_scene, spec_of(source)))
+        return call_uncompiled(partial(lesson_scene, spec_to_check(source)))
     return call_uncompiled(partial(_file_scene, Path(source)) if is_file else partial(lesson_scene, str(source)))
 
 

@@ -12,6 +12,7 @@ from consensus_bench.checking.harness.formatting import show, show_command
 from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.checking.report.labels import step_text
+from consensus_bench.experiments.runs.in_memory import held_in
 from consensus_bench.report.common.formatting import display_name
 
 _STOPPED = {
@@ -76,8 +77,9 @@ def property_lines(report: Report) -> list[str]:
 def search_lines(report: Report, bounds: Bounds, after: tuple[Trace, int] | None) -> list[str]:
     """Describe a search, including its counterexample."""
     start = "" if after is None else f", after {counted(after[1], 'step')}"
+    name = next(iter(held_in(report.protocol)), report.protocol)
     lines = [
-        f"{display_name(report.protocol)}{start}: {configuration(bounds, after)}",
+        f"{display_name(name)}{start}: {configuration(bounds, after)}",
         coverage(report),
         f"{report.handler_steps:,} distinct handler calls, {report.left_out:,} of them pruned by the ballot bound; "
         f"{report.transitions_per_s:,.0f} transitions/s",

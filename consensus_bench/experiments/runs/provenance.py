@@ -10,6 +10,7 @@ from functools import cache
 from hashlib import sha256
 from importlib.metadata import version
 from typing import Any
+from uuid import uuid4
 
 import msgspec
 
@@ -18,6 +19,7 @@ from consensus_bench.contract.registry import find_protocol, registered_name, us
 from consensus_bench.contract.user_code import FILE_MODULE, Snapshot, snapshots
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.runs.hashed_code import EVERY_RUN, hash_modules
+from consensus_bench.experiments.runs.patches import patches_of
 from consensus_bench.fast.loader import PACKAGE, engine_name
 from consensus_bench.simulation.processes import find_process
 
@@ -57,7 +59,10 @@ def sources_hash(protocols: Iterable[str | type[Replica]]) -> str:
     """SHA-256 over ``package_hash``, and the sources of ``protocols`` and of the user's modules that they import."""
     if _package_on_disk() != package_hash():
         raise ConfigError("consensus-bench or a shipped protocol was edited after its import; restart Python")
-    digests = sorted({user_digest(_spec(protocol)) for protocol in protocols} - {""})
+    specs = [_spec(protocol) for protocol in protocols]
+    digests = sorted({user_digest(spec) for spec in specs} - {""})
+    if any(patches_of(specs)):  # no source describes these runs, so they must never be reused
+        digests.append(uuid4().hex)
     return sha256(" ".join([package_hash(), *digests]).encode()).hexdigest()
 
 

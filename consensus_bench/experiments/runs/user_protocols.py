@@ -1,40 +1,97 @@
 """Converts a protocol class from a notebook, script or module to a spec: its registered name or ``FILE.py:CLASS``.
 
 Runs refer to protocols by file, so that workers can load them and the run can be repeated. A class from a notebook has
-no file, so its definition and dependencies are written to one.
+no file, so its definition and dependencies are written to one. A file is used only if it reproduces the class.
+Otherwise, the class itself runs in this process (in_memory.py).
 """
 
 from __future__ import annotations
 
 import ast
+import re
+import symtable
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from hashlib import sha256
+from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 from typing import Final
 
-from consensus_bench.contract import ConfigError, Replica
+from consensus_bench.contract import ConfigError, Replica, user_code
 from consensus_bench.contract.registry import registered_name
 from consensus_bench.experiments.runs.checkpoints import RUNS
+from consensus_bench.experiments.runs.in_memory import IN_MEMORY, hold
+from consensus_bench.experiments.runs.likeness import alike
 from consensus_bench.inputs.manual import with_installed_examples
+from consensus_bench.inputs.notices import warn_once
 
 CLASSES: Final = RUNS / "protocols"
 """The folder for classes that were extracted from a notebook or script."""
+_WORK: Final = frozenset(
+    {"compare", "throughput", "failover", "elections", "study", "plan", "soak", "explore", "liveness", "run_live"}
+    | {"get_ipython", "input", "write", "write_text", "write_bytes"}
+)
+"""Calls that must not be repeated, although their result may be assigned to a name."""
+_CONTAINER_METHODS: Final = frozenset({"append", "extend", "insert", "add", "update", "setdefault", "sort"})
+_first_imports: dict[tuple[str, str], ModuleType] = {}
+"""By module and code hash. A later import differs from the first if a data file that it reads has changed."""
 
 
 def spec_of(protocol: object) -> str:
     """The registered name or ``path/to/file.py:ClassName`` of ``protocol``. A string is such a name already."""
+    spec = saved_spec(protocol)
+    return spec_in_memory(protocol.__name__, protocol) if isinstance(protocol, type) and not spec else spec
+
+
+def saved_spec(protocol: object) -> str:
+    """Like ``spec_of``, but return "" for a class that no file reproduces."""
     if isinstance(protocol, str):
         return with_installed_examples(protocol)
     if not (isinstance(protocol, type) and issubclass(protocol, Replica)):
         raise ConfigError(f"protocols: {protocol!r} is neither a name nor a subclass of Replica")
     name = protocol.__name__
-    module = sys.modules[protocol.__module__]
     if registered := registered_name(protocol):
         return registered
-    if module.__name__ != "__main__":
-        return f"{module.__file__}:{name}"
-    return save_definition(CLASSES, name, definition_of(name, _main_sources()))
+    if protocol.__module__ == "__main__":
+        spec = save_definition(CLASSES, name, definition_of(name, _main_sources())) if name.isidentifier() else ""
+    else:
+        spec = f"{getattr(sys.modules.get(protocol.__module__), '__file__', '')}:{name}"
+    is_shipped = protocol.__module__.startswith("consensus_bench.") and "<locals>" not in protocol.__qualname__
+    return spec if is_shipped or reproduces(spec, protocol) else ""
+
+
+def spec_in_memory(name: str, value: object) -> str:
+    """Return a spec by which only this process can load ``value``, and warn of that."""
+    warn_once(
+        f"{name} cannot be rebuilt from its source, so it runs in this process only and its runs are never reused; for "
+        "parallel, repeatable runs, define it at the top level of a file, and vary it only through options or arguments"
+    )
+    name = re.sub(r"[^\w.-]", "_", name)
+    return save_definition(RUNS / IN_MEMORY, name, hold(name, value))
+
+
+def reproduces(spec: str, live: object) -> bool:
+    """Whether a worker that loads ``spec`` gets the equal of ``live``. A spec without a name is a whole module."""
+    target, _, name = spec.rpartition(":")
+    with suppress(Exception, SystemExit):  # the import may fail in any way
+        user_code.load(target)
+        snapshot = user_code.snapshots()[target]
+        module = _import_afresh(target, snapshot)
+        first = _first_imports.setdefault((snapshot.root, snapshot.digest()), module)
+        return all(alike(live, getattr(each, name) if name else each) for each in {module, first})
+    return False
+
+
+def _import_afresh(target: str, snapshot: user_code.Snapshot) -> ModuleType:
+    """Import copies of ``target`` and the user's modules, which neither the user nor a run can have changed."""
+    loaded = {name: sys.modules.pop(name) for name in snapshot.sources if name in sys.modules}
+    try:
+        with user_code.pinned({target: snapshot}):
+            return import_module(snapshot.root)
+    finally:
+        sys.modules.update(loaded)
 
 
 def save_definition(folder: Path, name: str, text: str) -> str:
@@ -54,17 +111,17 @@ def _main_sources() -> list[str]:
     main = sys.modules["__main__"]
     if isinstance(cells := getattr(main, "In", None), list):
         return [str(cell) for cell in cells]
-    if file := getattr(main, "__file__", None):
-        return [Path(file).read_text(encoding="utf-8")]
-    raise ConfigError(
-        "protocols: the source of a class defined at the Python prompt is unavailable; put it into a file"
-    )
+    with suppress(OSError, UnicodeError):
+        return [Path(getattr(main, "__file__", None) or "").read_text(encoding="utf-8")]
+    return []
 
 
 def definition_of(name: str, cells: Sequence[str]) -> str:
     """Extract the statements in ``cells`` that define ``name`` and the names that it uses, in their original order.
-    Statements that only mutate an object, such as ``table[key] = 1``, are left out."""
+    Statements that only mutate an object, such as ``table[key] = 1``, or that would repeat work are left out."""
     statements = [found for cell in cells for found in _statements(cell)]
+    functions = {each.name: each for node, _ in statements for each in ast.walk(node) if type(each) is ast.FunctionDef}
+    statements = [(node, text) for node, text in statements if not _does_work(node, functions)]
     needed = {number for number, (node, _) in enumerate(statements) if _is_always_needed(node)}
     visited: set[tuple[str, int]] = set()
 
@@ -82,7 +139,8 @@ def definition_of(name: str, cells: Sequence[str]) -> str:
                 return
 
     need(name, len(statements))
-    return "\n\n".join(statements[number][1] for number in sorted(needed)) + "\n"
+    texts = [statements[number][1] for number in sorted(needed)]
+    return "\n\n".join(sorted(texts, key=lambda text: not text.startswith("from __future__"))) + "\n"
 
 
 def _statements(cell: str) -> Iterator[tuple[ast.stmt, str]]:
@@ -95,6 +153,23 @@ def _statements(cell: str) -> Iterator[tuple[ast.stmt, str]]:
     for node in tree.body:
         first = min([node.lineno, *(each.lineno for each in getattr(node, "decorator_list", []))])
         yield node, "\n".join(lines[first - 1 : node.end_lineno])
+
+
+def _does_work(node: ast.AST, functions: Mapping[str, ast.FunctionDef], *, in_call: bool = False) -> bool:
+    """Whether ``node`` is a loop or has an effect beyond defining names, also through the user's ``functions``."""
+    match node:
+        case ast.FunctionDef() | ast.Lambda() | ast.ClassDef():
+            return False
+        case ast.For() | ast.While() | ast.Await() if not in_call:
+            return True
+        case ast.Expr(ast.Call(called)) if getattr(called, "attr", "") not in _CONTAINER_METHODS:
+            return True
+        case ast.Call(ast.Name(name) | ast.Attribute(attr=name)):
+            body = functions[name].body if name in functions else []
+            others = {other: function for other, function in functions.items() if other != name}
+            if name in _WORK or any(_does_work(each, others, in_call=True) for each in body):
+                return True
+    return any(_does_work(each, functions, in_call=in_call) for each in ast.iter_child_nodes(node))
 
 
 def _is_always_needed(node: ast.stmt) -> bool:
@@ -117,4 +192,12 @@ def _defined(node: ast.stmt) -> set[str]:
 
 
 def _used(node: ast.stmt) -> set[str]:
-    return {each.id for each in ast.walk(node) if isinstance(each, ast.Name)}
+    """The names in ``node``, without parameters and local variables."""
+    outer: set[str] = set()
+    scopes = [symtable.symtable(ast.unparse(node), "", "exec")]
+    while scopes:
+        scope = scopes.pop()
+        scopes += scope.get_children()
+        is_function = isinstance(scope, symtable.Function)
+        outer |= {each.get_name() for each in scope.get_symbols() if each.is_global() or not is_function}
+    return outer & {each.id for each in ast.walk(node) if isinstance(each, ast.Name)}

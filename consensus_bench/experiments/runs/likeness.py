@@ -1,0 +1,101 @@
+"""Tells whether an object that was loaded from a file would behave like the user's live one."""
+
+from __future__ import annotations
+
+import copyreg
+import dis
+import gc
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from logging import Logger
+from types import CodeType, FunctionType, ModuleType, NoneType
+from typing import Any, Final
+
+_PLAIN: Final = (NoneType, bool, int, float, str, bytes)
+_BOOKKEEPING: Final = frozenset({
+    "__module__", "__doc__", "__dict__", "__weakref__", "__firstlineno__", "__slotnames__", "__init_subclass__",
+    "__annotations__", "__annotate__", "__annotate_func__", "__annotations_cache__", "_abc_impl",
+    "__dataclass_fields__", "__dataclass_params__", "__msgspec_cache__",
+})  # fmt: skip
+"""Attributes that do not affect a class or function once it is defined."""
+_PADDING: Final = ("PUSH_NULL", "NOP", "EXTENDED_ARG")
+"""The same text compiles to more or fewer of these instructions in a notebook's cell than in a file."""
+
+
+def alike(live: object, saved: object) -> bool:
+    """Whether the two have equal code and values, including all that their code can reach."""
+    compared: dict[tuple[int, int], object] = {}  # holds each pair, so that its ids are not reused
+    todo = [(live, saved)]
+    while todo:
+        ours, theirs = todo.pop()
+        if ours is theirs or (id(ours), id(theirs)) in compared:
+            continue
+        if type(ours) in _PLAIN or type(theirs) in _PLAIN:
+            if repr(ours) != repr(theirs):
+                return False
+            continue
+
+        compared[id(ours), id(theirs)] = ours, theirs
+        our_parts = _parts(ours, theirs)
+        their_parts = _parts(theirs, ours)
+        if len(our_parts) != len(their_parts):
+            return False
+        todo += [*zip(our_parts, their_parts, strict=True), (type(ours), type(theirs))]
+    return True
+
+
+def _parts(value: Any, other: object) -> Sequence[object]:
+    """What decides whether ``value`` behaves like ``other``."""
+    if type(value) in (list, tuple):
+        return list(value)
+    if type(value) in (set, frozenset):
+        return sorted(value, key=repr)
+    if type(value) is dict:
+        return [item for item in value.items() if item[0] not in _BOOKKEEPING]
+    if isinstance(value, FunctionType):
+        code = value.__code__
+        is_rewritten = "@pytest_ar" in code.co_names  # pytest has expanded its assertions
+        if is_rewritten and isinstance(other, FunctionType) and other.__code__.co_qualname == code.co_qualname:
+            code = other.__code__
+        steps = _steps(code, value.__globals__)
+        return steps, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)
+    if isinstance(value, type):
+        defaults = getattr(value, "__struct_defaults__", ())  # msgspec keeps them outside the attributes
+        return value.__name__, value.__bases__, dict(sorted(vars(value).items())), defaults
+    if isinstance(value, ModuleType):
+        return [item for item in sorted(vars(value).items()) if not item[0].startswith("__")]
+    return () if isinstance(value, Logger) else _state(value)
+
+
+def _state(value: Any) -> Sequence[object]:
+    """What ``pickle`` would store. For a property, a lock and the like, it is the objects that they hold."""
+    reduce: Any = copyreg.dispatch_table.get(type(value))
+    try:
+        reduced = reduce(value) if reduce else value.__reduce_ex__(4)
+    except Exception:
+        return gc.get_referents(value)
+    if isinstance(reduced, str):  # only a name, as for a cached function
+        return reduced, getattr(value, "__wrapped__", None)
+    return [list(part) if isinstance(part, Iterator) else part for part in reduced]
+
+
+def _steps(code: CodeType, scope: dict[str, Any]) -> list[tuple[str, Any]]:
+    """The instructions of ``code``, with each global and each attribute of a module replaced by its value."""
+    instructions = [each for each in dis.get_instructions(code) if each.opname not in _PADDING]
+    offsets = [each.offset for each in instructions]
+    steps: list[tuple[str, Any]] = [("variables", code.co_varnames)]
+    for each in instructions:
+        operation = each.opname.replace("LOAD_METHOD", "LOAD_ATTR").replace("_BORROW", "")
+        argument = each.argval
+        if operation in ("LOAD_GLOBAL", "LOAD_NAME") and argument != "__name__":
+            argument = scope if argument in ("globals", "eval") else scope.get(argument, argument)
+        elif operation == "LOAD_ATTR" and isinstance(steps[-1][1], ModuleType):
+            argument = getattr(steps.pop()[1], argument, argument)
+        elif operation == "STORE_NAME" and argument == "__firstlineno__":
+            steps.pop()
+        elif isinstance(argument, CodeType):
+            argument = _steps(argument, scope)
+        elif each.opcode in dis.hasjrel:
+            argument = bisect_left(offsets, argument)
+        steps.append((operation, argument))
+    return steps

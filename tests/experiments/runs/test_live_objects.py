@@ -1,0 +1,258 @@
+"""A class or process runs from a file if that reproduces it, and otherwise as the object itself."""
+
+import ast
+import importlib
+import sys
+from functools import partial
+from pathlib import Path
+from types import ModuleType
+
+import pytest
+
+import consensus_bench as cb
+from consensus_bench.api.uncompiled import spec_to_check
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import display_name, find_protocol, protocol_names
+from consensus_bench.experiments.runs import in_memory, pool
+from consensus_bench.experiments.runs.patches import patches_of
+from consensus_bench.experiments.runs.user_processes import process_spec
+from consensus_bench.experiments.runs.user_protocols import definition_of, spec_of
+from consensus_bench.protocols.basic_paxos import BasicPaxos
+from consensus_bench.protocols.common import batching
+from consensus_bench.protocols.raft import Raft
+from consensus_bench.simulation.process_loading import find_process
+
+pytestmark = pytest.mark.usefixtures("unedited_checkout")
+
+HELD = """
+from consensus_bench.contract import ns
+from consensus_bench.protocols.raft import Raft
+
+class Held(Raft):
+    __slots__ = ()
+    EXTRA = 0
+
+    @classmethod
+    def delay(cls):
+        return cls.EXTRA + ({})
+
+    def on_request(self, ctx, command):
+        ctx.set_timer(("held", command), ns(self.delay()))
+
+    def on_timer(self, ctx, name):
+        if name[0] == "held":
+            super().on_request(ctx, name[1])
+        else:
+            super().on_timer(ctx, name)
+"""
+HELPER = (
+    "import time\nSTARTED = time.perf_counter_ns()\nD = 10\ndef get():\n    return D\ndef probe(sim):\n    yield D\n"
+)
+SHORT = {"sites": ["Virginia", "Ohio", "Oregon"], "client_sites": ["Virginia"], "leader": "Virginia", "clients": 1}
+SHORT |= {"duration": 1, "warmup": 0.3, "runs": 2, "jobs": 2}
+STRUCT = "import msgspec\nD = 10\nclass S(msgspec.Struct):\n    d: int = D"
+DATACLASS = "import dataclasses\n@dataclasses.dataclass\nclass C:\n    d: int = 10\nc = C()"
+CACHED = "import functools\nC = [10]\n@functools.cache\ndef f(x):\n    return C[x]\ng = functools.partial(f, 0)"
+
+
+@pytest.fixture
+def notebook(tmp_path, monkeypatch):
+    """Runs cells as IPython does, a statement at a time, and returns their variables."""
+    main = ModuleType("__main__")
+    main.In = []
+    monkeypatch.setitem(sys.modules, "__main__", main)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setattr(pool, "_Pool", lambda *_: pytest.fail("a worker was started"))
+    Path("own_helper.py").write_text(HELPER)
+
+    def run(*cells):
+        for cell in cells:
+            main.In.append(cell)
+            for statement in ast.parse(cell).body:
+                exec(compile(ast.Module([statement], []), "<cell>", "exec"), vars(main))
+        return main
+
+    yield run
+    for name in ("own_helper", "own_protocol"):
+        sys.modules.pop(name, None)
+
+
+@pytest.mark.parametrize(
+    ("before", "delay", "after"),
+    [
+        ("import math", "math.floor(10.5) if cls else math.ceil(0)", ""),
+        ("import logging\nlog = logging.getLogger(__name__)", "log.debug('') or 10", ""),
+        ("import enum\nclass E(enum.Enum):\n    A = 10\nALL = {E.A}", "min(ALL).value", ""),
+        ("import re, threading\nR = re.compile('a')\nL = threading.Lock()", "R and L and 10", ""),
+        ("def f():\n    class Local:\n        d = 10\n    return Local", "f().d", ""),
+        ("def f():\n    t = []\n    for i in [10]:\n        t.append(i)\n    return t\nT = f()", "T[0]", ""),
+        ("import own_helper", "own_helper.get()", ""),
+        ("", "10", "for name in ['a']:\n    command = name"),
+        (STRUCT, "S().d", "msgspec.convert({}, S)"),
+        (DATACLASS, "c.d", "repr(c)"),
+        (CACHED, "g()", "g()"),
+    ],
+)
+def test_an_unchanged_class_runs_from_its_file(notebook, before, delay, after):
+    live = notebook(before, HELD.format(delay), after).Held
+    spec = spec_of(live)
+    assert spec == spec_of(live) and Path(spec).parent.name == "protocols"
+    assert find_protocol(spec) is not live and find_protocol(spec).delay() == 10
+
+
+@pytest.mark.parametrize(
+    ("before", "delay", "after"),
+    [
+        ("C = {'d': 10}", "C['d']", "C['d'] = 40"),
+        ("", "10", "Held.EXTRA = 30"),
+        ("", "10", "Held.delay = classmethod(lambda cls: 40)"),
+        ("", "10", f"exec({HELD.format('40')!r})"),
+        ("D = 10", "D", "for D in [40]:\n    pass"),
+        ("", "globals().get('D', 10)", "D = 40"),
+        ("import collections\nQ = collections.deque([10])", "Q[0]", "Q[0] = 40"),
+        ("import numpy\nA = numpy.full(2, 10)", "A[1]", "A[1] = 40"),
+        ("import types\nC = {0: 10}\nP = types.MappingProxyType(C)", "P[0]", "C[0] = 40"),
+        ("def f(d=10):\n    return d", "f()", "f.__defaults__ = (40,)"),
+        ("def f():\n    return f.d", "f()", "f.d = 40"),
+        ("import own_helper", "own_helper.get()", "own_helper.D = 40"),
+        ("import own_helper\nget = lambda module: module.D", "get(own_helper)", "own_helper.D = 40"),
+        ("C = [10]\nC[0] = 40\n" + STRUCT.replace("D = 10", "D = C[0]"), "S().d", "C[0] = 10"),
+        (DATACLASS, "c.d", "c.d = 40"),
+        (CACHED, "g()", "C[0] = 40"),
+    ],
+)
+def test_a_changed_class_runs_as_it_is(notebook, before, delay, after):
+    spec = spec_of(notebook(before, HELD.format(delay), after).Held)
+    assert (find_protocol(spec).delay(), display_name(spec)) == (40, "raft")
+
+
+def test_a_changed_data_file_does_not_change_the_class(notebook):
+    read = "import pathlib\nD = int(pathlib.Path('d').read_text())"
+    Path("d").write_text("10")
+    live = notebook(read, HELD.format("D")).Held
+    assert not in_memory.held_in(spec_of(live))
+    Path("d").write_text("40")
+    assert find_protocol(spec_of(live)) is live  # a worker would read 40
+    exec(read, vars(sys.modules["__main__"]))
+    assert find_protocol(spec_of(live)).delay() == 40
+
+
+def test_classes_of_one_name_stay_apart(notebook):
+    older = notebook(HELD.format(10)).Held
+    specs = [spec_of(older), spec_of(notebook(HELD.format(40)).Held), spec_of(older)]
+    assert [find_protocol(spec).delay() for spec in specs] == [10, 40, 10]
+
+
+@pytest.mark.parametrize(
+    "work",
+    [
+        "for D in [1]:\n    pass",
+        "if True:\n    D = 1\n    print(D)",
+        "D = [cb.compare(runs=n) for n in (1, 2)]",
+        "def calibrate():\n    print('slow')\nD = calibrate()",
+        "class Lab:\n    def run(self):\n        return cb.study()\nD = Lab().run()",
+    ],
+)
+def test_work_is_never_copied(work):
+    assert definition_of("f", [work, "def f():\n    return D"]) == "def f():\n    return D\n"
+
+
+def test_only_global_names_are_followed():
+    used = "import math\n\ndef f(name):\n    return [math.floor(x) for x in name]\n"
+    assert definition_of("f", ["import math, os\nname = x = 1", used]) == used
+
+
+def test_an_imported_class_is_compared_with_its_file(notebook):
+    Path("own_protocol.py").write_text("D = 10" + HELD.format("D"))
+    module = importlib.import_module("own_protocol")
+    assert spec_of(module.Held) == f"{module.__file__}:Held"
+    module.D = 40
+    assert find_protocol(spec_of(module.Held)).delay() == 40
+
+
+def test_a_class_of_a_test_module_may_assert(notebook):
+    assert spec_of(Asserting) == f"{__file__}:Asserting"
+
+
+class Asserting(BasicPaxos):
+    __slots__ = ()
+
+    def on_start(self, ctx):
+        assert self.me >= 0
+
+
+@pytest.mark.parametrize("wrap", [lambda process: process, partial])
+def test_an_imported_process_is_compared_with_its_file(notebook, wrap):
+    module = importlib.import_module("own_helper")
+    assert not in_memory.held_in(process_spec(wrap(module.probe)))
+    module.D = 40
+    assert next(find_process(process_spec(wrap(module.probe)))(None)) == 40
+
+
+@pytest.mark.slow
+def test_a_second_call_simulates_again_and_a_rerun_is_refused(notebook, monkeypatch):
+    main = notebook("C = [10]", HELD.format("C[0]"))
+    means = []
+    for main.C[0], jobs in ((10, 1), (40, 2), (70, 2)):
+        result = cb.compare(protocols=[main.Held], no_sweeps=True, out="out", **SHORT | {"jobs": jobs})
+        means.append(result.scores.execute_mean_ms["raft"] - main.C[0])
+        assert not result.reused
+    assert means == pytest.approx([means[0]] * 3, abs=1)
+
+    with pytest.raises(ConfigError, match="Held was not saved"):
+        cb.compare("out/scenario.toml")
+    monkeypatch.setattr(in_memory, "_objects", {})  # as in another process
+    assert len(cb.load("out").summary)
+    with pytest.raises(ConfigError, match="Held was not saved"):
+        cb.view("out")
+
+
+@pytest.mark.slow
+def test_a_study_simulates_again_but_not_on_a_cluster(notebook):
+    main = notebook("C = [10]", HELD.format("C[0]"))
+    study = partial(cb.study, protocols=[main.Held], vary={"conflict": [0]}, out="out", **SHORT)
+    means = []
+    for main.C[0] in (40, 70):
+        means.append(study().results.mean_ms.mean())
+    assert means[1] - means[0] == pytest.approx(30, abs=1)
+    with pytest.raises(ConfigError, match="cluster"):
+        study(dask="unused", jobs=None)
+
+
+@pytest.mark.slow
+def test_random_walks_stay_in_this_process(notebook):
+    main = notebook("from consensus_bench.protocols.basic_paxos import BasicPaxos")
+    result = cb.explore(type("Mine", (main.BasicPaxos,), {"__slots__": ()}), runs=600, steps=2, jobs=2)
+    assert result.violation is None and str(result).startswith("Mine:")
+
+
+def test_what_needs_another_process_is_refused(notebook, monkeypatch):
+    live = notebook(HELD.format(10), "Held.EXTRA = 1").Held
+    with pytest.raises(ConfigError, match="live run"):
+        cb.run_live(protocols=[live])
+    monkeypatch.setattr(cb, "IS_COMPILED", True)
+    with pytest.raises(ConfigError, match="CONSENSUS_BENCH_PURE"):
+        spec_to_check(live)
+
+
+def test_patches_are_found_only_in_the_protocols_that_they_affect(monkeypatch):
+    assert not any(patches_of(protocol_names()))
+    monkeypatch.setattr(Raft, "on_timer", lambda *_: None)
+    assert set(patches_of(["mine=raft"])) == {"Raft.on_timer"}
+    assert not any(patches_of(["epaxos"]))
+    monkeypatch.setattr(batching, "BUSY_STREAK", 9)
+    assert set(patches_of(["epaxos"])) == {f"{batching.__name__}.BUSY_STREAK"}
+
+
+@pytest.mark.slow
+def test_a_patch_needs_one_job_and_its_runs_are_not_reused(notebook, monkeypatch):
+    compare = partial(cb.compare, protocols=[Raft], no_sweeps=True, out="out", **SHORT | {"jobs": 1})
+    stock = compare().scores.execute_mean_ms["raft"]
+    request, timer = Raft.on_request, Raft.on_timer
+    monkeypatch.setattr(Raft, "on_request", lambda self, ctx, command: ctx.set_timer(("held", command), 40_000_000))
+    monkeypatch.setattr(Raft, "on_timer", lambda *a: request(*a[:2], a[2][1]) if a[2][0] == "held" else timer(*a))
+    assert compare().scores.execute_mean_ms["raft"] == pytest.approx(stock + 40, abs=1)
+    with pytest.raises(ConfigError, match="was replaced"):
+        compare(jobs=2, out="other")
+    assert not Path("other").exists()
