@@ -143,3 +143,24 @@ def test_a_trend_exceeds_each_threshold(earlier, later, trend):
 def test_a_backlog_remains_above_one_and_a_half_times_the_final_latency(latency_ms, until_ms, drained_ms):
     table = joined(every(10, 0, until_ms, latency_ms), every(10, until_ms, 11_000, 100))
     assert drained_ns(table, TRIAL) == drained_ms * MS
+
+
+def draining(peak_ms, until_ms, site=0):
+    """The latency falls steadily from ``peak_ms`` at the fault to 200 ms, and then stays there."""
+    due = range(3000, 11_000, 10)
+    waits = [200 + (peak_ms - 200) * max(0, until_ms - at) // (until_ms - 3000) for at in due]
+    return joined(BEFORE, operations([*due], [at + wait for at, wait in zip(due, waits, strict=True)], site=site))
+
+
+@pytest.mark.parametrize(
+    ("peak_ms", "until_ms", "after_ms"),
+    [(1000, 6000, 200), (1000, 8500, 200), (1000, 10_500, None), (1000, 13_000, None), (1000, 30_000, None)],
+)
+def test_the_latency_afterwards_needs_a_backlog_that_has_drained(peak_ms, until_ms, after_ms):
+    found = outage(draining(peak_ms, until_ms), TRIAL, FAULT, drains=True)
+    assert found.after_ms == (after_ms and pytest.approx(after_ms, rel=0.05))
+
+
+def test_the_backlog_of_a_small_site_counts_too():
+    small = draining(1000, 13_000, site=1)
+    assert outage(joined(every(1, 0, 11_000, 200), small), TRIAL, FAULT, drains=True).after_ms is None
