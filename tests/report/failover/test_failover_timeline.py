@@ -6,11 +6,13 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import pytest
+from matplotlib.figure import Figure
 
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.report.common.drawing.chart_data import chart_data
 from consensus_bench.report.failover import timeline
-from consensus_bench.report.failover.charts import draw_timeline
+from consensus_bench.report.failover.charts import draw_timeline, throughput, throughput_lanes, timeline_table
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.failover.timeline import timeline_of
 
@@ -88,3 +90,90 @@ def test_trials_that_end_at_different_times_show_no_dip_and_no_end_of_a_lasting_
     assert durations_s.nunique() > 1 and found.edges[-1] < durations_s.max() < 10
     assert found.by_trial("raft", "ops").median().iloc[-3:].min() > 0
     assert found.faults["end_ms"].min() > 1000 * found.edges[-1]
+
+
+def drawn_line(axes, name="Raft"):
+    """Return the middle of each bin, and the line's height there."""
+    [line] = [patch for patch in axes.patches if patch.get_label() == name]
+    values, edges, _ = line.get_data()
+    return (edges[:-1] + edges[1:]) / 2, values
+
+
+def binned(responses_s, width_s=0.05, **ends_s):
+    """Return a timeline from -2 to 8 s with these responses in each trial, and an end for each protocol."""
+    edges = np.arange(round(-2 / width_s), round(8 / width_s) + 1) * width_s
+    rows = [
+        {"protocol": protocol, "seed": seed, "bin": number, "ops": count / width_s, "max_ms": 200}
+        for protocol, end_s in ends_s.items()
+        for seed, times_s in enumerate(responses_s)
+        for number, count in enumerate(np.histogram(times_s, edges)[0])
+        if edges[number] < end_s
+    ]
+    return timeline.Timeline(edges, pd.DataFrame(rows), pd.DataFrame({"fault": []}))
+
+
+def mean_ops(found, was_down=True, is_closed_loop=False):
+    steps = found.steps("raft", was_down=was_down, is_closed_loop=is_closed_loop)
+    return found.ops_by_step("raft", steps).mean().to_numpy()
+
+
+@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize(("rate", "trials"), [(10, 20), (200, 1), (60, 10)])
+def test_random_arrivals_give_a_level_line_and_a_plain_outage(rate, trials, seed):
+    arrivals_s = np.random.default_rng(seed).uniform(-2, 8, (trials, 10 * rate))
+    found = binned([times[(times < 0) | (times > 1.5)] for times in arrivals_s], raft=8)
+    ops = mean_ops(found)
+    middles_s = found.edges[:-1] + 0.025
+    is_down = (middles_s > 0) & (middles_s < 1.5)
+    assert not ops[is_down].any()
+    assert ops[~is_down] == pytest.approx(rate, rel=0.2)
+    assert ops.sum() * 0.05 * trials == pytest.approx(((arrivals_s < 0) | (arrivals_s > 1.5)).sum())
+
+
+def test_clients_that_respond_in_lockstep_show_no_outage():
+    found = binned([np.repeat(np.arange(-1.99, 8, 0.2), 400)], raft=8)
+    assert mean_ops(found, was_down=False, is_closed_loop=True).min() > 1000
+
+
+def test_an_outage_stands_out_from_a_much_lower_throughput_afterwards():
+    found = binned([[*np.arange(-1.9995, 0, 0.001), *np.arange(0.51, 8, 0.025)]], raft=8)
+    assert mean_ops(found) == pytest.approx([1000] * 40 + [0] * 10 + [40] * 150)
+
+
+def test_a_line_ends_with_its_trials_and_no_burst_sets_the_axis(paused):
+    backlog_s = [1.01] * 5000
+    found = binned([[*np.arange(-1.9995, 0, 0.001), *backlog_s, *np.arange(1.0005, 8, 0.001)]], raft=6.49)
+    axes = Figure().subplots()
+    throughput(axes, paused, found)
+    middles_s, ops = drawn_line(axes)
+    assert middles_s[~np.isnan(ops)].max() == pytest.approx(6.475)
+    assert [text.xy for text in axes.texts] == [pytest.approx((6.5, 1000))]
+    assert 1000 < axes.get_ylim()[1] < 4000 < np.nanmax(ops)
+
+
+@pytest.mark.slow
+def test_the_chart_has_the_throughput_of_the_stored_operations(paused) -> None:
+    top, latency, _ = draw_timeline(paused, "pause:all").axes
+    middles_s, ops = drawn_line(top)
+    rows = pd.read_parquet(paused.folder / "operations.parquet")
+    starts_s = rows["seed"].astype(str).map(paused.fault_starts_ms("pause:all")["raft"]) / 1000
+    since_s = rows["answered_ns"] / 1e9 - starts_s
+    for start_s, end_s in ((-1, 0), (0.5, 2.5)):
+        expected = since_s.between(start_s, end_s).sum() / 3 / (end_s - start_s)
+        assert ops[(middles_s > start_s) & (middles_s < end_s)] == pytest.approx(expected, rel=0.15)
+
+    is_down = (middles_s > 0.1) & (middles_s < 0.3)
+    assert not ops[is_down].any() and np.isnan(drawn_line(latency)[1][is_down]).all()
+
+
+@pytest.mark.slow
+def test_the_table_keeps_the_median_and_the_range_of_each_bin(paused) -> None:
+    figure = Figure()
+    throughput_lanes(figure, paused, "pause:all")
+    table = timeline_table(paused, "pause:all", chart_data(figure))
+    ops = timeline_of(paused, "pause:all", coarse=True).by_trial("raft", "ops").dropna(axis="columns", how="all")
+    _, drawn = drawn_line(figure.axes[0])
+    expected = {"throughput, ops/s": ops.median(), "low": ops.min(), "high": ops.max()}
+    for column, values in (expected | {"mean throughput, ops/s": drawn[ops.columns]}).items():
+        assert [*table[column].dropna()] == pytest.approx([*values])
+    assert table["low"].isna().equals(table["lower_quartile"].isna())
