@@ -12,6 +12,7 @@ import msgspec
 import consensus_bench
 from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.checking.attacks.attack import AttackResult
+from consensus_bench.checking.attacks.registry import ATTACKS, find_attack, run_attacks
 from consensus_bench.checking.report.attacks import COLUMNS, table_rows, write_attack_report
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import REPORT, check_output, images
@@ -80,8 +81,6 @@ def break_(
 def _run(
     names: Sequence[str] | None, out: Path | None, done: Callable[[AttackResult], None] | None = None
 ) -> BreakResult:
-    from consensus_bench.checking.attacks.registry import ATTACKS, find_attack, run_attacks
-
     if out is not None and (out / "manifest.json").exists():
         raise ConfigError(f"--out {out}: holds a different run; choose another folder or remove this one")
     chosen = [*map(find_attack, dict.fromkeys(ATTACKS if names is None else names))]

@@ -24,10 +24,15 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import writing
 from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.foreign_code import foreign_code
+from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
 from consensus_bench.experiments.runs.checkpoints import MANIFEST, read_manifest
+from consensus_bench.experiments.runs.provenance import code_hash
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.report.common.pages.write import remove_report
+from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.player.stored import DEFERRED_FILE, read_scenes, remove_scenes
 
 _KINDS_WITH_SCENES: Final = ("compare", "failover")
@@ -99,20 +104,11 @@ def _lacks_scenes(folder: Path) -> bool:
     recorded = _recorded(folder)
     if recorded.kind not in _KINDS_WITH_SCENES or recorded.live or read_scenes(folder) is not None:
         return False
-    return recorded.kind == "compare" or _has_trials(folder)
-
-
-def _has_trials(folder: Path) -> bool:
-    from consensus_bench.report.failover.results import FailoverResults
-
-    return bool(FailoverResults(folder).faults)
+    return recorded.kind == "compare" or bool(FailoverResults(folder).faults)
 
 
 def _require_shipped_code(folder: Path) -> None:
     """Raise ``ConfigError`` if the run names a protocol or process from outside this package. Imports none of them."""
-    from consensus_bench.experiments.config.scenario import Scenario
-    from consensus_bench.experiments.failover.scenario import Failover
-
     recorded = _recorded(folder)
     kind = Failover if recorded.kind == "failover" else Scenario
     foreign = foreign_code(kind.stored(recorded.settings))  # a key has several spellings
@@ -132,11 +128,6 @@ def _find_inputs(folder: Path) -> _Inputs:
 
 
 def _load_inputs(folder: Path, directory: Path) -> _Inputs:
-    from consensus_bench.experiments.config.resolve import prepare
-    from consensus_bench.experiments.config.scenario import make_scenario
-    from consensus_bench.experiments.failover.scenario import prepare_failover
-    from consensus_bench.experiments.runs.provenance import code_hash
-
     recorded = _recorded(folder)
     is_failover = recorded.kind == "failover"
     with _working_in(directory):

@@ -10,6 +10,7 @@ import click
 from consensus_bench.cli.options import details_option
 from consensus_bench.cli.running import closing_lines, print_folder, show_progress, summary_printer
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.output import REPORT, check_output
 
 
 @click.command("report")
@@ -60,8 +61,6 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
 
 
 def _checked_folder(out: str) -> Path:
-    from consensus_bench.contract.output import REPORT, check_output
-
     if not out:
         raise ConfigError("--out '': the folder name is empty; omit it to use the run's folder")
     folder = Path(out)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
+import numpy as np
 
 if TYPE_CHECKING:
-    import numpy as np
     from numpy.typing import NDArray
 
     Points: TypeAlias = NDArray[np.float64]
@@ -69,8 +69,6 @@ def place_labels(anchors: Points, sizes: Points, around: Surroundings) -> Points
     Each label in turn moves to its lowest-cost candidate position, for up to ``SWEEPS`` passes or until none moves.
     Overlaps cost the most, then crossings, then distance. Several orders are tried, and the result is deterministic.
     """
-    import numpy as np
-
     count = len(anchors)
     options = [_candidates(anchors[i], sizes[i], around) for i in range(count)]
 
@@ -88,8 +86,6 @@ def place_labels(anchors: Points, sizes: Points, around: Surroundings) -> Points
 
 def _orders(anchors: Points) -> list[Any]:
     """Return the orders to try: most crowded label first, the reverse, and a few shuffles."""
-    import numpy as np
-
     distances = np.hypot(anchors[:, None, 0] - anchors[None, :, 0], anchors[:, None, 1] - anchors[None, :, 1])
     nearest = np.sort(distances, axis=1)[:, :_CROWD]
     crowded_first = np.argsort(nearest.sum(axis=1), kind="stable")
@@ -103,8 +99,6 @@ def _orders(anchors: Points) -> list[Any]:
 
 def _settle(options: list[tuple[_Placed, Costs]], order: Any) -> tuple[Points, float]:
     """Move the labels in ``order`` until they converge, and return their centres and the total cost."""
-    import numpy as np
-
     count = len(options)
     candidates_by_label = [candidates for candidates, _ in options]
     choice = np.zeros(count, dtype=int)  # the index of each label's current candidate
@@ -130,16 +124,12 @@ def _settle(options: list[tuple[_Placed, Costs]], order: Any) -> tuple[Points, f
 
 
 def _join(placed: list[_Placed]) -> _Placed:
-    import numpy as np
-
     fields = ("centre", "low", "high", "anchor", "end")
     return _Placed(*(np.array([getattr(one, field) for one in placed]) for field in fields))
 
 
 def _candidates(anchor: Points, size: Points, around: Surroundings) -> tuple[_Placed, Costs]:
     """Return candidate positions around ``anchor`` and their costs, lowest first, ignoring other labels."""
-    import numpy as np
-
     angles = np.arange(DIRECTIONS) * 2 * np.pi / DIRECTIONS
     unit = np.stack([np.cos(angles), np.sin(angles)], axis=1)
     reach = np.array(GAPS_PX, dtype=float)[:, None, None] + around.radius
@@ -156,8 +146,6 @@ def _candidates(anchor: Points, size: Points, around: Surroundings) -> tuple[_Pl
 
 def _own_cost(places: _Placed, anchor: Points, around: Surroundings) -> Costs:
     """Return the cost of each position's distance from ``anchor`` and of its collisions with the surroundings."""
-    import numpy as np
-
     low = places.low
     high = places.high
     left, bottom, right, top = around.frame
@@ -194,8 +182,6 @@ def _contains(low: Points, high: Points, points: Points) -> Any:
 
 def _enters(start: Points, end: Points, low: Points, high: Points) -> Any:
     """Return a (segments, boxes) mask of intersections, using the slab method."""
-    import numpy as np
-
     along = (end - start)[:, None]
     along = np.where(np.abs(along) < 1e-9, 1e-9, along)
     first = (low[None] - start[:, None]) / along

@@ -13,6 +13,8 @@ from itertools import combinations, pairwise
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+import numpy as np
+
 from consensus_bench.contract.output import images, writing
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.report.common.drawing.map_labels import Surroundings, place_labels
@@ -221,8 +223,6 @@ def _latency_label(place: Location, markers: int, latency_ms: float | None) -> s
 
 def _points_on(links: Sequence[Any]) -> Any:
     """Return the points of all the links' lines as one (n, 2) array."""
-    import numpy as np
-
     lines = [line for link in links for line in link]
     return np.concatenate(lines) if lines else np.empty((0, 2))
 
@@ -255,7 +255,6 @@ def _statistic(topology: Topology) -> str:
 
 def _coast_lines() -> Outline:
     """Return all land as one path. Polygons that cross the antimeridian are repeated on the other side."""
-    import numpy as np
     from matplotlib.path import Path as Outline
 
     with np.load(BytesIO((shipped_folder() / "coastlines.npz").read_bytes())) as data:
@@ -277,7 +276,6 @@ def _draw_land(axes: Axes) -> None:
 
 def great_circle(a: Location, b: Location) -> list[Any]:
     """Return the shortest path from a to b as arrays of (longitude, latitude), one per side of the antimeridian."""
-    import numpy as np
 
     def unit(place: Location) -> Any:
         latitude = np.radians(place.latitude)
@@ -312,7 +310,6 @@ def _draw_round_trips(axes: Axes, topology: Topology, replicas: Sequence[str]) -
 
 def _draw_links(axes: Axes, topology: Topology, times_ms: Mapping[tuple[str, str], float], label: str) -> list[Any]:
     """Draw the links in ``times_ms``, with the fastest on top, and return each link's lines."""
-    import numpy as np
     from matplotlib import colormaps
     from matplotlib.cm import ScalarMappable
     from matplotlib.colors import ListedColormap, Normalize
@@ -381,8 +378,6 @@ def _by_shift(
 
 def _draw_labels(axes: Axes, texts: Sequence[str], places: Sequence[Location], lines: Any, stacked: int) -> None:
     """Label the markers, with a line from each to its label. Up to ``stacked`` markers share a place."""
-    import numpy as np
-
     if not places:
         return
 
