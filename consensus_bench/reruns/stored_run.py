@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import closing
@@ -25,6 +24,7 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import probed_trials, standard_fault_name, trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
+from consensus_bench.experiments.runs.measure import collector_paused
 from consensus_bench.experiments.runs.tables import reading_table
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
 from consensus_bench.report.common.drawing.colours import Looks
@@ -102,10 +102,8 @@ class Subject(msgspec.Struct, frozen=True):
         watch: Callable[[RecordedWorld, int], None] = lambda _world, _number: None,
         is_found: Callable[[RecordedWorld], bool] | None = None,
     ) -> RecordedWorld:
-        was_collecting = gc.isenabled()
-        gc.disable()  # as in an ordinary run
         try:
-            with closing(self.world(self.run.settings, since_ns, calls, watch)) as world:
+            with collector_paused(), closing(self.world(self.run.settings, since_ns, calls, watch)) as world:
                 add_probes(world, self.run.probes)
                 if is_found is None:
                     world.run_until(until_ns)
@@ -115,9 +113,6 @@ class Subject(msgspec.Struct, frozen=True):
             raise
         except Exception as error:  # the stored run had no exception, so the protocol has changed
             raise self.differs(f"it raises {type(error).__name__}") from error
-        finally:
-            if was_collecting:
-                gc.enable()
         return world
 
     def differs(self, how: str) -> RerunDiffers:

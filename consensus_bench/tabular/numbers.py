@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
 
@@ -78,6 +79,14 @@ def decimal_mark(numbers: Mapping[str, str], delimiter: str, largest: float, rem
             f"write {as_integers[0]} for the integer, or append a zero ({number}0) for the decimal{remedy}"
         )
     return mark
+
+
+def float_or_nan(given: Any) -> float:
+    """Convert ``given`` to a float. What is no number gives NaN, which fails every check of a range."""
+    try:
+        return float(given)
+    except (TypeError, ValueError):
+        return math.nan
 
 
 def to_float(digits: str, mark: str, where: str) -> float:

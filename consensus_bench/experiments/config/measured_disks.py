@@ -22,6 +22,7 @@ from consensus_bench.inputs.disks.samples import is_prometheus
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.simulation.percentiles import Percentiles
 from consensus_bench.tabular.files import normalized
+from consensus_bench.tabular.numbers import float_or_nan
 from consensus_bench.topology.readers.notices import log_parsing
 
 PERCENTILES_KEY: Final = "fsync_percentiles_ms"
@@ -83,17 +84,10 @@ def _point(name: str, given: Any, are_quantiles: bool) -> tuple[float, float]:
         raise ConfigError(f"profile.{PERCENTILES_KEY}: {name!r} is not a percentile such as p50, p999, min or max")
     if isinstance(given, Mapping):
         raise ConfigError(f'profile.{PERCENTILES_KEY}.{name}: put a percentile with a dot in quotes, as in "p99.5"')
-    if not MIN_MS <= (ms := _number(given)) <= MAX_MS:
+    if not MIN_MS <= (ms := float_or_nan(str(given))) <= MAX_MS:
         expected = "a number of milliseconds between 0.001 and 1,000,000"
         raise ConfigError(f"profile.{PERCENTILES_KEY}.{name} = {given!r}: must be {expected}")
     return percentile, float(f"{ms:.12g}")
-
-
-def _number(given: Any) -> float:
-    try:
-        return float(str(given))
-    except ValueError:
-        return math.nan
 
 
 def read_profile_file(path: Path, expected: str) -> str:

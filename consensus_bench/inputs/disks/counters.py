@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.disks.time_series import UNTIMED, TimeSeries
+from consensus_bench.tabular.numbers import float_or_nan
 
 
 class Histogram(NamedTuple):
@@ -69,10 +70,7 @@ def _lacks(histogram: Histogram, bucket: TimeSeries) -> bool:
 
 def _upper_bound(bucket: TimeSeries) -> float:
     """The label ``le``, or NaN if that is missing or no number."""
-    try:
-        return float(bucket.labels.get("le", ""))
-    except ValueError:
-        return math.nan
+    return float_or_nan(bucket.labels.get("le"))
 
 
 def _copies(series: Sequence[TimeSeries], metric: str) -> dict[int, _Scrapes]:
