@@ -221,6 +221,7 @@ def test_a_study_simulates_again_but_not_on_a_cluster(notebook):
 
 
 @pytest.mark.slow
+@pytest.mark.interpreted
 def test_random_walks_stay_in_this_process(notebook):
     main = notebook("from consensus_bench.protocols.basic_paxos import BasicPaxos")
     result = cb.explore(type("Mine", (main.BasicPaxos,), {"__slots__": ()}), runs=600, steps=2, jobs=2)
@@ -246,6 +247,7 @@ def test_patches_are_found_only_in_the_protocols_that_they_affect(monkeypatch):
 
 
 @pytest.mark.slow
+@pytest.mark.interpreted
 def test_a_patch_needs_one_job_and_its_runs_are_not_reused(notebook, monkeypatch):
     compare = partial(cb.compare, protocols=[Raft], no_sweeps=True, out="out", **SHORT | {"jobs": 1})
     stock = compare().scores.execute_mean_ms["raft"]
