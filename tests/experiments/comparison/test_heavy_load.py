@@ -33,6 +33,10 @@ def setup_with(**settings):
         ({"sites": ["us-east-1:3"], "workload": {"rate": 200}}, 0),
         ({"protocols": ["raft", "multi-paxos"]}, 0),
         ({"leader": "none"}, 0),
+        ({"options": {"*": {"window": 256}}}, 0),  # 1,200 ops/s in a round trip of 216 ms
+        ({"options": {"*": {"window": 2000}}}, 2000),
+        ({"protocols": ["raft-hashicorp", "epaxos"]}, 0),
+        ({"protocols": ["raft-etcd", "epaxos"]}, 4000),
     ],
 )
 def test_the_rate_exceeds_the_given_one_and_saturates_nothing(settings, rate):
