@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.run_list import LeadIn, Run
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.runs.probes import Probe
-from consensus_bench.experiments.throughput.plan import MAX_SECONDS, Search
+from consensus_bench.experiments.throughput.plan import MAX_SECONDS, Search, at_least
 from consensus_bench.simulation.faults.kinds import Fault
 
 _ELECTIONS: Final = 5
@@ -50,11 +50,8 @@ class SteadyState(msgspec.Struct, frozen=True):
 
     def lengthened(self, run: Run) -> Run:
         """Give ``run`` a warm-up and a measurement that suit the latency under the faults."""
-        settings = run.settings
-        latency_s = self._latency_s
-        warmup_s = max(settings.warmup_s, 2 * _RAMP_LATENCIES * latency_s)
-        measured_s = max(settings.duration_s - settings.warmup_s, min(_MEASURED_LATENCIES * latency_s, MAX_SECONDS))
-        return replace(run, settings=replace(settings, warmup_s=warmup_s, duration_s=warmup_s + measured_s))
+        measured_s = min(_MEASURED_LATENCIES * self._latency_s, MAX_SECONDS)
+        return replace(run, settings=at_least(run.settings, _RAMP_LATENCIES * self._latency_s, measured_s))
 
     def settled(self, run: Run) -> Run:
         """Return ``run`` with the faults, and with the time to settle before its load."""
@@ -68,15 +65,12 @@ class SteadyState(msgspec.Struct, frozen=True):
             warmup_s=warmup_s,
             duration_s=warmup_s + measured_s,
             client_timeout_ms=self._client_timeout_ms,
-            faults=tuple(self._retimed(fault, warmup_s, measured_s) for fault in self.search.setup.scenario.faults),
+            faults=tuple(self._retimed(fault, warmup_s, measured_s) for fault in self.search.faults),
         )
         return replace(run, settings=settings, lead_in=LeadIn(self._light_rate, warmup_s - ramp_s, self._silent))
 
     def _retimed(self, fault: Fault, warmup_s: float, measured_s: float) -> Fault:
-        """Make a lasting fault cover the longer run, and keep any other at its place in the measurement."""
-        if not self.search.is_lasting(fault):
-            at_s = fault.time_ns("at") / NS_PER_S + warmup_s - self.search.setup.scenario.warmup
-            return replace(fault, at=f"{min(at_s, warmup_s + 0.99 * measured_s):.6f} s")
+        """Make a lasting fault cover the longer run."""
         if fault.duration and not fault.every:
             return replace(fault, duration=f"{2 * warmup_s + measured_s:.6f} s")
         return fault
@@ -94,7 +88,7 @@ class SteadyState(msgspec.Struct, frozen=True):
     def _electing_s(self) -> float:
         """When the last fault has begun, and a leader has been elected."""
         setup = self.search.setup
-        begun_ns = max(fault.time_ns("at") + fault.time_ns("after") for fault in setup.scenario.faults)
+        begun_ns = max(fault.time_ns("at") + fault.time_ns("after") for fault in self.search.faults)
         timeout_ms = self.search.entry.all_options(len(setup.sites)).longest_timeout_ms()
         return begun_ns / NS_PER_S + _ELECTIONS * timeout_ms / 1000
 

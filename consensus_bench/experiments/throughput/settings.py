@@ -44,9 +44,9 @@ def _parse_targets(name: str, lines: Any) -> Any:
 class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A throughput scenario, with one search per protocol and seed.
 
-    ``duration``, ``warmup`` and ``faults`` apply to each probe, which is a short run at one offered load. It is
-    extended if it needs a longer warm-up or more operations, unless all its faults end early. ``slo`` maps latency
-    metrics, taken over all operations, to targets in ms.
+    ``duration``, ``warmup`` and the ``faults`` that last apply to each probe, which is a short run at one offered load.
+    It is extended if it needs a longer warm-up or more operations. ``slo`` maps latency metrics, taken over all
+    operations, to targets in ms.
     """
 
     command: ClassVar[str] = KIND

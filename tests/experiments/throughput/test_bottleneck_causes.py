@@ -77,15 +77,20 @@ def test_slowed_machines_do_not_hide_the_leaders_window() -> None:
 
 
 @pytest.mark.parametrize(
-    ("busiest", "limit"),
+    ("protocol", "busiest", "limit"),
     [
-        ({"cpu": 0.85, "message_cpu": 0.1}, ("CPU", 1)),
-        ({"cpu": 0.85, "message_cpu": 0.6}, ("unexplained", None)),
-        ({"cpu": 0.5, "message_cpu": 0.1}, ("unexplained", None)),
-        ({"cpu": 0.8, "tcp_window": 1.1, "for_quorum": {"tcp_window": 0.4}}, ("TCP window", 1)),
+        ("raft", {"cpu": 0.85, "message_cpu": 0.1}, ("CPU", 1)),
+        ("raft", {"cpu": 0.85, "message_cpu": 0.6}, ("unexplained", None)),
+        ("raft", {"cpu": 0.5, "message_cpu": 0.1}, ("unexplained", None)),
+        ("raft", {"cpu": 0.8, "tcp_window": 1.1, "for_quorum": {"tcp_window": 0.4}}, ("TCP window", 1)),
+        ("raft", {"disk_bandwidth": 1.0, "for_quorum": {"disk_bandwidth": 0}}, ("disk", 1)),
+        ("raft", {"cpu": 1.0, "for_quorum": {"cpu": 0}}, ("unexplained", None)),
+        ("mencius", {"cpu": 1.0, "for_quorum": {"cpu": 0}}, ("CPU", 1)),
     ],
 )
-def test_a_limit_can_be_explained_although_the_quorum_has_no_full_resource(busiest: Any, limit: Any) -> None:
+def test_a_limit_can_be_explained_although_the_quorum_has_no_full_resource(
+    protocol: str, busiest: Any, limit: Any
+) -> None:
     idle = Usage(cpu=0.1, network_card=0.1, disk=0.1, messages_sent=1, messages_received=1, bytes_sent=1, fsyncs=1)
     numbers = SimpleNamespace(
         usage=[idle, replace(idle, **busiest)],
@@ -93,7 +98,7 @@ def test_a_limit_can_be_explained_although_the_quorum_has_no_full_resource(busie
         commit=SimpleNamespace(mean_ms=50),
         by_kind={},
     )
-    found = explained(planned(), Capacity(3000, "window", 0, Probe(1.0, numbers)))
+    found = explained(planned(protocols=[protocol]), Capacity(3000, "window", 0, Probe(1.0, numbers)))
     assert (found.resource, found.replica) == limit
 
 

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
-from searching import NEARBY, planned, searched
+from searching import NEARBY, SLOW_CPU, planned, searched
 
+from consensus_bench.experiments.config.ignored import ignored_settings
+from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan_run
+from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
+from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.tables import CAUSE, cause
 
 QUIET = {"*": {"heartbeat_ms": 1000, "retry_ms": 2000, "election_timeout_ms": [3000, 6000]}}
@@ -87,17 +92,29 @@ def test_slowly_filling_batches_reach_what_a_long_overloaded_run_serves(faults: 
 
 
 @pytest.mark.slow
-@pytest.mark.xslow
-@pytest.mark.parametrize("seed", [1, 2, 3])
-def test_batching_neither_dilutes_a_short_fault_nor_caps_the_maximum_at_what_is_served_during_it(seed):
-    batched = {"profile": {"execute_us": 434, "request_us": 217}, "options": {"*": {"batch_size": 100}}}
-    batched["sites"] = ["Frankfurt", "London", "Paris"]
-    paused = searched(planned(faults=["pause:leader@1+0.3"], leader="Paris", **batched), seed=seed)
-    degraded = searched(planned(faults=["pause:leader@1+0.3", "crash:London@0"], leader="Paris", **batched), seed=seed)
+@pytest.mark.parametrize("duration", [2, 5])
+def test_a_temporary_fault_does_not_change_the_maximum(duration: float) -> None:
+    paused = searched(planned(faults=["pause:leader@1+0.3"], duration=duration, options=QUIET))
+    assert paused.capacity.ops == pytest.approx(100 / 3, rel=0.05)
 
-    assert not any(run.key.startswith("long-") for run in (*paused.runs, *degraded.runs))
-    assert paused.capacity.ops > 1.1 * max(probe.served_ops for probe in paused.probes)
-    assert degraded.capacity.ops < paused.capacity.ops
+
+@pytest.mark.slow
+def test_a_slow_cpu_that_nobody_needs_is_no_limit_if_the_profile_sets_it() -> None:
+    """The maximum is that under the fault ``slow-cpu``, which makes the replica ten times slower too."""
+    profile = SLOW_CPU | {"sites": {NEARBY[2]: {"receive_us": 100_000}}}
+    found = searched(planned(profile=profile, client_sites=NEARBY[:1], options=QUIET)).capacity
+    assert (found.replica, found.ops) == (0, pytest.approx(45, rel=0.1))
+
+
+@pytest.mark.parametrize("fits_usage", [False, True])
+def test_only_a_slow_cpu_without_clients_is_discounted(fits_usage: bool) -> None:
+    def utilization(client_sites: list[str]) -> float:
+        profile = {"base": "zero", "execute_us": 1000, "sites": {NEARBY[2]: {"execute_us": 4000}}}
+        search = planned(profile=profile, client_sites=client_sites)
+        settings = replace(search.settings(100, paced=True), duration_s=1.5)
+        return Prober(search, lambda run: measure(run)[0]).probe_with(settings, fits_usage=fits_usage).utilization
+
+    assert [utilization(NEARBY[:1]), utilization(NEARBY[2:])] == pytest.approx([0.1, 0.4], rel=0.1)
 
 
 @pytest.mark.parametrize(
@@ -115,12 +132,19 @@ def test_a_fault_lasts_unless_it_ends_before_the_probe(when: str, lasts: bool) -
     assert planned(faults=[f"pause:follower@{when}"]).has_lasting_fault == lasts
 
 
-def test_faults_keep_their_place_in_the_later_measurement() -> None:
+def test_only_the_lasting_faults_are_simulated_and_they_cover_the_later_measurement() -> None:
     state = SteadyState(planned(faults=["crash:us-west-2@0+2", "pause:leader@1+0.1"]))
     settings = state.settled(state.survey_run()).settings
-    crash, pause = settings.faults
-    assert crash.time_ns("duration") / 1e9 > settings.duration_s
-    assert pause.time_ns("at") / 1e9 == pytest.approx(settings.warmup_s + 0.5)
+    [crash] = settings.faults
+    assert crash.kind == "crash" and crash.time_ns("duration") / 1e9 > settings.duration_s
+
+
+def test_a_warning_names_the_faults_that_the_search_omits() -> None:
+    lasting, temporary = "crash:us-west-2@0+2", "pause:leader@1+100ms"
+    warning = ignored_settings(planned(faults=[lasting, temporary]).setup)["faults"]
+    assert temporary in warning and "crash" not in warning
+    assert "faults" not in ignored_settings(planned(faults=[lasting]).setup)
+    assert "faults" not in ignored_settings(prepare(make_scenario({"faults": [temporary]})))
 
 
 def test_sweeps_start_with_the_leader_of_the_probes() -> None:

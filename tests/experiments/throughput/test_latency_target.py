@@ -60,9 +60,13 @@ def test_a_flat_curve_with_a_long_tail_gives_a_wide_range():
     assert 450 < low < 620 and 1600 < high < 3100
 
 
-@pytest.mark.parametrize(("ms", "changes"), [(150, {}), (1000, {}), (295, {"faults": ["crash:C@1+0.2"]})])
-def test_probes_stay_short_far_from_the_target_and_under_a_passing_fault(ms, changes):
-    assert max(map(seconds_of, search(lambda *_: ms, **changes).runs)) <= 8
+@pytest.mark.parametrize("ms", [150, 1000])
+def test_probes_stay_short_far_from_the_target(ms):
+    assert max(map(seconds_of, search(lambda *_: ms).runs)) <= 8
+
+
+def test_a_passing_fault_changes_no_probe():
+    assert search(lambda *_: 295, faults=["crash:C@1+0.2"]).runs == search(lambda *_: 295).runs
 
 
 @pytest.mark.parametrize(("below_ms", "above_ms"), [(120, 25), (15, 500)])

@@ -81,6 +81,46 @@ def searched_model(probe_at, **settings):
     return Findings(planned(**settings), system(probe_at))
 
 
+def behind_a_late_lag(run):
+    """The link to C carries 700 ops/s, and the NIC 900 until C lags. It then carries 1,500."""
+    settings = run.settings
+    slowdown = run.level / settings.workload.rate
+    overload = min(run.level, 900) / 700 - 1
+    lags = overload > 0 and settings.warmup_s / 2 > 0.4 / overload
+    served = min(run.level, 1500 if lags else 900)
+    used = {"network_card": served / (1500 if lags else 900), "link": 0.5 if lags else 1 + overload}
+    if overload > 0 and not lags:
+        served *= 0.85  # the responses to the clients of C wait
+    found = probe(run.level / slowdown, served / slowdown, **used, for_quorum={"link": 0.1})
+    return Result(run.key, [], (with_lag(found) if overload > 0 else found).numbers)
+
+
+def test_a_search_and_an_estimate_and_their_sweeps_measure_after_the_lag():
+    [estimate] = [each for each in scorecard_searches(prepare(make_scenario(ROUND))) if each.as_configured]
+    for search in (planned(**ROUND, load_rates="auto"), estimate):
+        found = Findings(search, behind_a_late_lag)
+        assert found.capacity.ops == pytest.approx(1500)
+        levels = [(run.level, found.results[run.key].numbers) for run in found.runs if run.purpose == "load"]
+        assert levels and all(numbers.backlog.grows == (rate > 1500) for rate, numbers in levels)
+
+
+@pytest.mark.parametrize(
+    ("reads", "after_lag", "is_repeated"),
+    [
+        (0, probe(1000, 1100, network_card=1), False),
+        (0.5, probe(1000, 1100, network_card=1), True),
+        (0.5, probe(1000, network_card=0.7), False),
+        (0, probe(1000, 1020, link=1), True),
+        (0, probe(1000, 950, link=1), False),
+    ],
+)
+def test_a_probe_that_is_unsettled_after_the_lag_is_repeated_again(reads, after_lag, is_repeated):
+    results = iter([probe(1000, 800, link=1.2, for_quorum={"link": 0.5}), after_lag, after_lag])
+    prober = Prober(planned(workload={"reads": reads}), system(lambda _: with_lag(next(results))))
+    prober.probe(1000)
+    assert len(prober.runs) == 2 + is_repeated
+
+
 def test_no_probe_exceeds_a_swamped_pilot():
     """The small window rules out slowed machines. The CPU is idle at 200 ops/s, and so predicts 6,250."""
     search = planned(**ROUND, options={"*": {"window": 10}})
