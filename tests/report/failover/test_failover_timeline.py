@@ -131,8 +131,8 @@ def test_random_arrivals_give_a_level_line_and_a_plain_outage(rate, trials, seed
 
 
 def test_clients_that_respond_in_lockstep_show_no_outage():
-    found = binned([np.repeat(np.arange(-1.99, 8, 0.2), 400)], raft=8)
-    assert mean_ops(found, was_down=False, is_closed_loop=True).min() > 1000
+    found = binned([np.repeat(np.arange(-1.99, 8, 0.2), 4000)], raft=8)
+    assert mean_ops(found, was_down=False, is_closed_loop=True).min() > 10_000
 
 
 def test_an_outage_stands_out_from_a_much_lower_throughput_afterwards():
