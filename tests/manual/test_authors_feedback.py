@@ -4,11 +4,13 @@ import json
 from pathlib import Path
 
 import pytest
+from msgspec import defstruct
 from released import invoke
 
 import consensus_bench
 from consensus_bench.checking.harness.events import Event
 from consensus_bench.checking.harness.manual import ManualNetwork
+from consensus_bench.contract import Message
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.runs.tables import COSTS
 from consensus_bench.experiments.runs.typed_manifest import Manifest
@@ -106,3 +108,26 @@ def test_a_new_mini_raft_leader_sends_no_entry_that_a_restart_could_lose(loses_i
     net.execution.take(Event("deliver", 0, (1, vote.decode(find_protocol(MINI_RAFT))), durable=not loses_its_writes))
     appends = [each for each in net.in_flight() if each.kind == "Append"]
     assert len(appends) == (0 if loses_its_writes else 2)
+
+
+def with_messages(*messages, **methods):
+    base = find_protocol(FIXED)
+    return type("Mine", (base,), {"__slots__": (), "messages": (*base.messages, *messages), **methods})
+
+
+@pytest.mark.parametrize("name", ["Request", "Timer", "Start"])
+def test_a_message_that_would_reach_a_handler_of_the_contract_is_refused(name):
+    message = defstruct(name, [], bases=(Message,), frozen=True)
+    for methods in ({}, {f"on_{name.lower()}": lambda self, ctx, source, message: None}):
+        with pytest.raises(TypeError, match=f"message {name}"):
+            with_messages(message, **methods)
+
+
+def test_a_message_named_request_is_accepted_if_it_can_work():
+    request = defstruct("Request", [], bases=(Message,), frozen=True)
+    envelope = defstruct("Envelope", [("inside", tuple[request, ...])], bases=(Message,), frozen=True)
+    for protocol in (
+        with_messages(request, on_request=lambda self, ctx, first, message=None: None),
+        with_messages(request, envelope, on_envelope=lambda self, ctx, source, message: None),
+    ):
+        assert protocol.handlers[request] == "on_request"
