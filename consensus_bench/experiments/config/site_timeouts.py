@@ -8,6 +8,7 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
@@ -84,11 +85,8 @@ def _given_ranges(
 
 
 def _range_ms(name: str, protocol: type[Replica], value: Any) -> tuple[float, float]:
-    problem = f"option '{name}' = {value}: expected LOW,HIGH with 0 < LOW <= HIGH"
-    try:
+    with suppress(ConfigError):
         low, high = parse_options(protocol, {_TIMEOUT: value}).election_timeout_ms
-    except ConfigError as error:
-        raise ConfigError(problem) from error
-    if not 0 < low <= high < math.inf:
-        raise ConfigError(problem)
-    return low, high
+        if 0 < low <= high < math.inf:
+            return low, high
+    raise ConfigError(f"option '{name}' = {value}: expected LOW,HIGH with 0 < LOW <= HIGH")

@@ -14,6 +14,7 @@ from consensus_bench.experiments.config.conditions import ZONES, has_zones
 from consensus_bench.experiments.config.fields import Config, Setting
 from consensus_bench.experiments.config.flag_values import names, range_ms, settings_of
 from consensus_bench.experiments.upgrades.scenarios import for_elections, former_presets, recorded_options
+from consensus_bench.topology.table_format import TableFormat
 
 MAX_TRIALS: Final = 10_000_000
 DEFAULT_ONE_WAY: Final = "uniform:30,40"
@@ -112,11 +113,4 @@ class Elections(Config, frozen=True, kw_only=True):
 
 def command_line(e: Elections) -> str:
     """Return the ``consensus-bench elections`` command that reproduces ``e``."""
-    return e.command_line(
-        table=[
-            word
-            for each in shared.TABLE_KEYS
-            if (value := e.table.get(each.key.removeprefix("table_")))
-            for word in (each.flag, value)
-        ]
-    )
+    return e.command_line(table=TableFormat.of(e.table).flags())

@@ -50,7 +50,9 @@ def interval(values: Sequence[float]) -> Interval:
     if min(values) == max(values):
         return Interval(mean, mean, mean)
     if count >= MIN_BOOTSTRAP_RUNS:
-        return _bootstrap(mean, (values,), _mean)
+        import numpy as np
+
+        return _bootstrap(mean, (values,), np.mean)
     deviation = math.sqrt(math.fsum((value - mean) ** 2 for value in values) / (count - 1))
     half = _student(count) * deviation / math.sqrt(count)
     return Interval(mean, mean - half, mean + half)
@@ -193,12 +195,6 @@ def _bootstrap(found: float, samples: Sequence[Sequence[float]], statistic: Call
 
     ends = bootstrap(samples, statistic, paired=True, confidence_level=CONFIDENCE, random_state=1).confidence_interval
     return Interval(found, float(ends.low), float(ends.high))
-
-
-def _mean(values: Sequence[float], axis: int) -> object:
-    import numpy as np
-
-    return np.mean(values, axis=axis)
 
 
 def _mean_ratio(values: Sequence[float], others: Sequence[float], axis: int) -> object:

@@ -39,8 +39,7 @@ class Timeouts(msgspec.Struct, frozen=True):
 
     def options(self) -> dict[str, Any]:
         """Return the timeouts as protocol options."""
-        options: dict[str, Any] = msgspec.to_builtins(self)
-        return {**options, "election_timeout_ms": list(self.election_timeout_ms)}
+        return {"heartbeat_ms": self.heartbeat_ms, "election_timeout_ms": list(self.election_timeout_ms)}
 
 
 DEFAULTS: Final = Timeouts(Options().heartbeat_ms, Options().election_timeout_ms)
