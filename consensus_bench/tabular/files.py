@@ -67,8 +67,6 @@ def decoded(data: bytes, name: str) -> str:
 def normalized(text: str) -> str:
     """Strip terminal colours and normalize equivalent characters, such as µ and μ."""
     text = _COLOUR.sub("", text)
-    return (
-        text
-        if text.isascii()
-        else unicodedata.normalize("NFKC", _IGNORED_CHARACTERS.sub("", text)).replace("\u2212", "-")
-    )
+    if text.isascii():
+        return text
+    return unicodedata.normalize("NFKC", _IGNORED_CHARACTERS.sub("", text)).replace("\u2212", "-")

@@ -49,10 +49,7 @@ def parse_sheets(data: bytes, file: str, delimiter: str = "", shapes: Shapes = r
             raise
 
     text = text.translate(_BOX_DRAWING)
-    sheets = _page_sheets(text, file)
-    if sheets:
-        return sheets
-    return [text_sheet(text, file)]
+    return _page_sheets(text, file) or [text_sheet(text, file)]
 
 
 def _page_sheets(text: str, file: str) -> list[Sheet]:

@@ -110,8 +110,7 @@ def _gauges_of(labels: Mapping[str, str], copies: int, samples: Sequence[Sample]
     """
     repeated: dict[tuple[str, float], list[float]] = {}
     for sample in samples:
-        if sample.labels.items() <= labels.items():
-            repeated.setdefault((sample.name, sample.time or 0), []).append(sample.value)
+        repeated.setdefault((sample.name, sample.time or 0), []).append(sample.value)
     found: dict[str, list[float]] = {name: [] for name in _GAUGES}
     for (name, _), values in sorted(repeated.items()):
         if len(values) == copies and 0 <= (own := values[int(labels["copy"]) - 1]) < math.inf:

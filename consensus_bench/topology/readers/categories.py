@@ -77,8 +77,7 @@ def mixed_categories(
         are_unlike = column.may_name_measures or column.others or typical_ratio > _ONE_QUANTITY
         if not has_samples or (strict and are_unlike):
             raise ConfigError(problem)
-        if not warning:
-            warning = problem
+        warning = warning or problem
     return warning
 
 

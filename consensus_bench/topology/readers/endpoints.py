@@ -16,6 +16,7 @@ from consensus_bench.topology.readers.headers import (
     ENDPOINT_WORDS,
     SAMPLE_WORDS,
     SOURCE_WORDS,
+    has_number,
     words,
 )
 
@@ -74,7 +75,7 @@ def find_endpoints(
 
     if source is None or destination is None:
         # If exactly two columns are candidates and some name occurs in both, they are the endpoints.
-        text_columns = [n for n in words_by_column if not _has_number(body, n)]
+        text_columns = [n for n in words_by_column if not has_number(body, n)]
         if len(text_columns) == 2:
             first, second = text_columns
         elif len(words_by_column) == 2:
@@ -159,18 +160,13 @@ def _destination_candidates(words_by_column: dict[int, set[str]], source: int | 
 
     source_qualifiers = words_by_column.get(source, set()) - ENDPOINT_WORDS
     alike = {n: tokens for n, tokens in candidates.items() if tokens - ENDPOINT_WORDS == source_qualifiers}
-    if source_qualifiers and alike:
-        return alike
-    return candidates
+    return alike if source_qualifiers and alike else candidates
 
 
 def _first_pair_column(header: Row, body: Sequence[Row], columns: Sequence[int]) -> Endpoints | None:
     """Split the first of ``columns`` that has both endpoints in each cell."""
-    for number in columns:
-        endpoints = _split_pair_column(header, body, number)
-        if endpoints is not None:
-            return endpoints
-    return None
+    splits = (_split_pair_column(header, body, number) for number in columns)
+    return next(filter(None, splits), None)
 
 
 def _site_names(
@@ -199,11 +195,6 @@ def _site_names(
 
 def _column(body: Sequence[Row], number: int) -> list[str]:
     return [row.cell(number) for row in body]
-
-
-def _has_number(body: Sequence[Row], column: int) -> bool:
-    distinct_cells = set(_column(body, column))
-    return any(map(is_number, distinct_cells))
 
 
 def _site_name_column(words_by_column: dict[int, set[str]], body: Sequence[Row]) -> int | None:

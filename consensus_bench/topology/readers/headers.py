@@ -147,9 +147,7 @@ def _chosen_columns(
     chosen: int, meaning_by_column: dict[int, tuple[str, _Evidence]], words_by_column: Sequence[set[str]]
 ) -> dict[str, int]:
     """Map statistics to the column that the user selected, and to its siblings that describe the spread."""
-    base = "rtt"
-    if chosen in meaning_by_column:
-        base, _ = meaning_by_column[chosen]
+    base, _ = meaning_by_column.get(chosen, ("rtt", None))
     if base not in BASE_STATISTICS:
         return {"rtt": chosen}
 
@@ -174,16 +172,14 @@ def _base_columns(header: Row, body: Sequence[Row], evidence: dict[int, _Evidenc
         )
 
     words_by_column = [set(words(title)) for title in header.cells]
-    numeric = [n for n in range(len(words_by_column)) if _has_number(body, n)]
+    numeric = [n for n in range(len(words_by_column)) if has_number(body, n)]
     counters = {n for n in evidence if words_by_column[n] in ({"ping"}, {"delay"})}  # may be a probe number or interval
     durations = {n for n in evidence if words_by_column[n] - UNITS.keys() == {"duration"}}  # may be the test's duration
 
     # Narrow the candidates by one preference at a time, each only if some candidate satisfies it.
     candidates = list(evidence)
-    if any(n in numeric for n in candidates):
-        candidates = [n for n in candidates if n in numeric]
-    if any(n not in durations for n in candidates):
-        candidates = [n for n in candidates if n not in durations]
+    candidates = [n for n in candidates if n in numeric] or candidates
+    candidates = [n for n in candidates if n not in durations] or candidates
     if any(evidence[n] > _Evidence.GENERIC and not words_by_column[n] & ONE_WAY for n in candidates):
         candidates = [n for n in candidates if not words_by_column[n] & ONE_WAY]
     if any(
@@ -207,7 +203,7 @@ def _base_columns(header: Row, body: Sequence[Row], evidence: dict[int, _Evidenc
     return bases
 
 
-def _has_number(body: Sequence[Row], column: int) -> bool:
+def has_number(body: Sequence[Row], column: int) -> bool:
     distinct_cells = {row.cell(column) for row in body}
     return any(map(is_number, distinct_cells))
 
