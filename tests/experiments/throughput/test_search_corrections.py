@@ -121,6 +121,21 @@ def test_a_probe_that_is_unsettled_after_the_lag_is_repeated_again(reads, after_
     assert len(prober.runs) == 2 + is_repeated
 
 
+def test_a_latency_run_waits_for_the_lag_although_its_own_start_looks_steady():
+    prober = Prober(planned(**ROUND), behind_a_late_lag)
+    prober.probe(800)
+    prober.probe_with(prober.search.settings(600))
+    assert prober.runs[-1].settings.warmup_s / 2 > 0.4 / (800 / 700 - 1)
+
+
+def test_a_probe_in_which_the_lag_begins_is_repeated_from_where_it_ended():
+    results = iter([probe(1300, 1040, network_card=1), probe(1300, network_card=0.8)])
+    prober = Prober(planned(), system(lambda _: with_lag(next(results))))
+    assert not prober.probe(1300).saturated
+    first, repeat = (run.settings for run in prober.runs)
+    assert repeat.warmup_s / 2 == first.duration_s
+
+
 def test_no_probe_exceeds_a_swamped_pilot():
     """The small window rules out slowed machines. The CPU is idle at 200 ops/s, and so predicts 6,250."""
     search = planned(**ROUND, options={"*": {"window": 10}})
