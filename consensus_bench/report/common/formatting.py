@@ -13,6 +13,7 @@ from typing import Final
 from consensus_bench.contract.text import joined as joined
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.topology.loading import known_location, known_locations
 from consensus_bench.topology.matrix import names_in, place_words, split_zone
 
 NAMES: Final = {
@@ -94,15 +95,11 @@ def _city(site: str, place: str) -> str:
         return site
     if not _has_several_names(site):
         return re.sub(r" \(.*\)$", "", place)
-    from consensus_bench.topology.loading import known_location
-
     first = names_in(site)[0]
     return first if known_location(site) or place_words(first) & place_words(place) else site
 
 
 def _cloud_cities(sites: Iterable[str]) -> dict[str, str]:
-    from consensus_bench.topology.loading import known_locations
-
     known = known_locations()
     regions = (split_zone(site)[0] for site in sites)
     return {region: _city(region, known[region].name) for region in regions if region in known}
