@@ -22,6 +22,7 @@ from consensus_bench.report.common.formatting import joined, seconds
 from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.common.pages.brief import print_paragraphs
 from consensus_bench.report.common.pages.page import Section, Table, print_lines, print_table, text_width
+from consensus_bench.report.placement.names import span
 from consensus_bench.simulation.profiles import Profile
 
 if TYPE_CHECKING:
@@ -221,10 +222,10 @@ def _leader_changes(choice: Choice, evidence: Evidence) -> Iterator[str]:
     counts = [(each.leader_changes, each.seconds) for each in evidence.members if each.leader_changes is not None]
     per_day = [DAY * count / time_s for count, time_s in counts if time_s >= ABOUT_A_DAY]
     if per_day and choice.has_rates:
-        counted = _span(_two_digits(min(per_day)), _two_digits(max(per_day)))
+        counted = span([_two_digits(min(per_day)), _two_digits(max(per_day))])
         yield f"etcd counted {counted} leader changes a day. {_UPPER_BOUND if any(per_day) else ''}".strip()
     elif choice.conflict or any(count for count, _ in counts):
-        counted = _span(f"{min(counts)[0]:,.0f}", f"{max(counts)[0]:,.0f}")
+        counted = span([f"{min(counts)[0]:,.0f}", f"{max(counts)[0]:,.0f}"])
         yield f"etcd counted {counted} leader change{'' if counted == '1' else 's'}. {_UPPER_BOUND}"
 
     baseline = f"{choice.baseline_ms:,} ms"
@@ -255,10 +256,6 @@ def _covered(evidence: Evidence) -> str:
 def _name(member: Member) -> str:
     """Concatenated scrapes have only numbers."""
     return f"member {member.name}" if member.name.isdecimal() else member.name
-
-
-def _span(least: str, most: str) -> str:
-    return least if least == most else f"{least} to {most}"
 
 
 def _two_digits(value: float) -> str:
