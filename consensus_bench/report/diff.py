@@ -242,11 +242,7 @@ def _finite(measure: str, old: list[float], new: list[float]) -> Iterator[tuple[
     if pairs:
         yield measure, [one for one, _ in pairs], [other for _, other in pairs]
     if len(pairs) < len(old):
-        yield f"{measure} unbounded", [*map(_is_unbounded, old)], [*map(_is_unbounded, new)]
-
-
-def _is_unbounded(value: float) -> float:
-    return float(math.isinf(value))
+        yield f"{measure} unbounded", [float(math.isinf(x)) for x in old], [float(math.isinf(x)) for x in new]
 
 
 def _p_value(old: Sequence[float], new: Sequence[float]) -> float:

@@ -184,13 +184,10 @@ class OperationPanel:
             if part.is_delay:
                 panel.summary += f" Waits {leg.t1 - leg.t0:,.1f} ms ({leg.text})."
 
-        panel.result = _latency_text(builder.ms(self._response.arrive_ns))
+        latency_ms = builder.ms(self._response.arrive_ns)
+        decimals = 0 if latency_ms >= _WHOLE_FROM_MS else 2
+        panel.result = f"{latency_ms:,.{decimals}f} ms"
         return panel
-
-
-def _latency_text(latency_ms: float) -> str:
-    decimals = 0 if latency_ms >= _WHOLE_FROM_MS else 2
-    return f"{latency_ms:,.{decimals}f} ms"
 
 
 def _rival(command: Command | None, world: RecordedWorld, until_ns: int) -> Rival | None:

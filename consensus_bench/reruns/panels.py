@@ -81,11 +81,6 @@ def _message_name(sent: Sent) -> str:
     return name
 
 
-def _first_cut_off(sides: list[list[int]]) -> int:
-    """Return the first replica of the first side. A partition's steps are drawn in its lane."""
-    return sides[0][0]
-
-
 class PanelBuilder:
     """Builds the panel of a recorded ``world``, with times in ms since ``origin_ns``.
 
@@ -413,12 +408,13 @@ class PanelBuilder:
             if self._focus is not None:
                 continue
 
+            lane = sides[0][0]  # a partition's steps are drawn at the first replica that is cut off
             if t0 >= first:
-                begins = Step(t0, _first_cut_off(sides), "A partition begins.", mark="partition", tag="partition")
+                begins = Step(t0, lane, "A partition begins.", mark="partition", tag="partition")
                 panel.steps.insert(0, begins)
             is_replaced = split.end_ns in starts_ns  # by the next partition, so the network does not heal
             if t1 is not None and t1 <= last and not is_replaced:
-                panel.steps.append(Step(t1, _first_cut_off(sides), "The partition heals.", mark="heal", tag="heals"))
+                panel.steps.append(Step(t1, lane, "The partition heals.", mark="heal", tag="heals"))
 
     def _arrow(self, sent: Sent, hot: bool, *, is_rivals: bool) -> Arrow | None:
         source, to = self.ends(sent)
