@@ -148,12 +148,15 @@ class RowGraph(DependencyGraph):
         return _first_beyond(prefixes, self.committed_upto) < 0
 
     def _with_dependencies(self, prefixes: Dependencies) -> Dependencies:
-        """Add the dependencies of the open commands in ``prefixes``."""
+        """Add the dependencies of the open commands in ``prefixes``.
+
+        ``open_deps`` is cumulative, so the entry of a row's last such command covers its earlier ones too.
+        """
         reached = prefixes
         for row, last in enumerate(prefixes):
-            count = bisect_right(self.open_numbers[row], last)
-            if count:
-                reached = union(reached, self.open_deps[row][count - 1])
+            open_count = bisect_right(self.open_numbers[row], last)
+            if open_count:
+                reached = union(reached, self.open_deps[row][open_count - 1])
         return reached
 
     def _mark_closed(self, prefixes: Dependencies) -> None:
