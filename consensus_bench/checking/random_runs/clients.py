@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Container, Iterable
 from random import Random
 
@@ -15,16 +16,13 @@ from consensus_bench.verification.acknowledged import ACKNOWLEDGED, Attempted
 from consensus_bench.verification.online import EXACTLY_ONCE, NON_TRIVIALITY
 
 
-class _Request:
+class _Request(msgspec.Struct, eq=False):
     """An outstanding request."""
 
-    __slots__ = ("command", "due_ns", "invoked", "replica")
-
-    def __init__(self, command: Command, replica: ReplicaId, invoked: int) -> None:
-        self.command = command
-        self.replica = replica
-        self.invoked = invoked
-        self.due_ns = 0  # when to retry; used only after the faults have ended
+    command: Command
+    replica: ReplicaId
+    invoked: int
+    due_ns: int = 0  # when to retry; used only after the faults have ended
 
 
 class _Response(msgspec.Struct, frozen=True):
@@ -80,9 +78,7 @@ class Clients:
         """
         load = self._load
         random = self._random
-        busy = [0] * load.clients
-        for request in self.open:
-            busy[request.command.client] += 1
+        busy = Counter(request.command.client for request in self.open)
         client = random.choice([c for c in range(load.clients) if busy[c] < load.outstanding])
         self._sequences[client] += 1
         self._submitted += 1

@@ -144,8 +144,7 @@ class CompetingRecoveries(Storylines):
                 if name not in timers:
                     continue
                 self.world.now_ns = max(self.world.now_ns, timers[name])
-                self.world.fire(me, name)
-                self.flush(me)
+                self.fire_timer(me, name)
                 sent = [packet[2] for packet in self.world.in_flight if self._is_request_or_reply(packet, instance)]
                 if any(ballot_of(message) > promised for message in sent):
                     self._recovery_timer = name

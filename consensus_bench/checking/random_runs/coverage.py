@@ -19,6 +19,8 @@ from functools import partial
 from random import Random
 from typing import Any, Final
 
+import msgspec
+
 from consensus_bench.checking.random_runs.episodes import Episodes, Turns
 from consensus_bench.checking.random_runs.message_archive import ballot_of
 from consensus_bench.contract import Ballot, Entry
@@ -34,29 +36,23 @@ SAMPLE_SIZE: Final = 4
 SEED_BITS: Final = 32
 
 
-class _BranchPoint:
+class _BranchPoint(msgspec.Struct, eq=False):
     """A point at which a run reached new coverage.
 
     To return to it, repeat the run with its earlier branch points (``turns``) and then run ``episodes`` more episodes.
     """
 
-    __slots__ = ("copy_with", "episodes", "times", "turns")
-
-    def __init__(self, copy_with: Callable[..., Episodes], turns: Turns, episodes: int) -> None:
-        self.copy_with = copy_with
-        self.turns = turns
-        self.episodes = episodes
-        self.times = 0
+    copy_with: Callable[..., Episodes]
+    turns: Turns
+    episodes: int
+    times: int = 0
 
 
-class _Corpus:
+class _Corpus(msgspec.Struct):
     """The coverage so far, and the points from which runs can branch."""
 
-    __slots__ = ("points", "seen")
-
-    def __init__(self) -> None:
-        self.seen: set[Hashable] = set()
-        self.points: list[_BranchPoint] = []
+    seen: set[Hashable] = set()
+    points: list[_BranchPoint] = []
 
     def choose(self, random: Random) -> _BranchPoint | None:
         """Pick a rarely used branch point, or None to start a fresh run."""

@@ -13,7 +13,7 @@ from consensus_bench.checking.harness.world import Packet
 from consensus_bench.checking.random_runs.faults import EpisodeFaults
 from consensus_bench.checking.random_runs.message_archive import MessageArchive
 from consensus_bench.checking.random_runs.random_run import STEP_NS, RandomRun
-from consensus_bench.contract import Message, Replica, ReplicaId, Snapshot, ns
+from consensus_bench.contract import Message, Replica, ReplicaId, Snapshot, TimerName, ns
 
 MAX_DELIVERIES: Final = 120
 """The delivery limit per exchange, since some exchanges never end."""
@@ -249,11 +249,9 @@ class GroupRun(RandomRun[EpisodeFaults]):
     # --- single replicas ----------------------------------------------------------------------------------------------
 
     def deliver(self, packet: Packet) -> None:
-        in_flight = self.world.in_flight
-        in_flight.append(packet)
         notes = self.world.summary.notes
         elections = notes.get("elected", 0)
-        self.world.deliver(len(in_flight) - 1)
+        self.world.receive(packet)
         self.flush(packet[1])
         if notes.get("elected", 0) > elections:
             self.invariants.check(elected=True)
@@ -272,9 +270,8 @@ class GroupRun(RandomRun[EpisodeFaults]):
             packet = in_flight.pop(own)
             if self._snapshots_take_time and type(packet[2]) is Snapshot:
                 self._snapshots.append(packet)
-                continue
-            in_flight.append(packet)
-            world.deliver(len(in_flight) - 1)
+            else:
+                world.receive(packet)
 
     def finish_snapshots(self) -> None:
         """Complete all snapshots in progress."""
@@ -288,9 +285,13 @@ class GroupRun(RandomRun[EpisodeFaults]):
         timers = self.world.servers[me].timers
         self.world.now_ns += JUMP_NS
         for name in sorted(timers, key=timers.__getitem__):
-            if name in timers:
-                self.world.fire(me, name)
-                self.flush(me)
+            self.fire_timer(me, name)
+
+    def fire_timer(self, me: ReplicaId, name: TimerName) -> None:
+        """Fire a timer of ``me`` if it is still armed, and then ``flush``."""
+        if name in self.world.servers[me].timers:
+            self.world.fire(me, name)
+            self.flush(me)
 
     def leads(self, me: ReplicaId) -> bool:
         view = self.world.view(me)

@@ -6,6 +6,8 @@ replicas crash and recover.
 
 from __future__ import annotations
 
+from functools import partial
+from itertools import accumulate
 from typing import Any, Final
 
 from consensus_bench.checking.random_runs.faults import Faults
@@ -51,7 +53,7 @@ class Scheduler(RandomRun[Faults]):
             (faults.timer, self._fire_some),
             (faults.request, self.submit),
             (faults.drop, self._drop_some),
-            (faults.duplicate, self._deliver_twice),
+            (faults.duplicate, partial(self._deliver_some, keep=True)),
             (faults.late, self._delay_some),
             (faults.retry, self.retry_some),
             (faults.restart, self._restart_some),
@@ -60,12 +62,8 @@ class Scheduler(RandomRun[Faults]):
             (faults.partition, self._partition),
             (faults.order, self.order_some),
         )
-        total = 0.0
-        thresholds = []
-        for rate, action in actions:
-            total += rate
-            thresholds.append((total, action))
-        return thresholds
+        totals = accumulate(rate for rate, _ in actions)
+        return [(total, action) for total, (_, action) in zip(totals, actions, strict=True)]
 
     def disturb(self, length: int | None = None) -> None:
         """Run the fault phase, for ``length`` steps if given."""
@@ -133,9 +131,6 @@ class Scheduler(RandomRun[Faults]):
                 world.deliver(position, keep and source != to)
                 return True
         return self._sync_some() or self._fire_first()
-
-    def _deliver_twice(self) -> bool:
-        return self._deliver_some(keep=True)
 
     def _drop_some(self) -> bool:
         in_flight = self.world.in_flight

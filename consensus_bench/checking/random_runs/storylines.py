@@ -110,8 +110,7 @@ class Storylines(GroupRun):
             if server.damaged and server.timers:
                 name = min(server.timers, key=server.timers.__getitem__)
                 self.world.now_ns = max(self.world.now_ns, server.timers[name])
-                self.world.fire(proposer, name)
-                self.flush(proposer)
+                self.fire_timer(proposer, name)
                 self.relay(MAX_ROUNDS)
         self.invariants.check()
         self.propose(proposer)
@@ -176,8 +175,7 @@ class Storylines(GroupRun):
         for name in self.random.sample(list(timers), len(timers)):
             for _ in range(2):  # a retry timer may only take note of a silent follower the first time
                 if name in timers and not any(_is_snapshot_for(follower, packet) for packet in sent):
-                    self.world.fire(leader, name)
-                    self.flush(leader)
+                    self.fire_timer(leader, name)
                     sent += self.hold()
         self.archive_all(sent)
         self.deliver_archived([packet for packet in sent if _is_snapshot_for(follower, packet)])
@@ -340,9 +338,7 @@ class Storylines(GroupRun):
         self._hand_request(me, reads)
         if not self.world.in_flight and (new := [name for name in timers if name not in armed]):
             self._hand_request(me, reads)
-            if new[0] in timers:
-                self.world.fire(me, new[0])
-                self.flush(me)
+            self.fire_timer(me, new[0])
 
     def _burst(self, leader: ReplicaId, requests: int, orders: bool = False) -> list[Packet]:
         """Hand the leader requests, and with ``orders`` an admin command. Withhold and return what it sends."""
