@@ -16,8 +16,8 @@ also fair in the unpruned graph.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
-from typing import Any, Final, Literal, TypeAlias
+from collections.abc import Callable, Iterator
+from typing import Final, Literal, TypeAlias
 
 import msgspec
 import numpy as np
@@ -114,24 +114,22 @@ def _components(graph: Graph, states: set[int]) -> list[set[int]]:
     return sorted(components, key=min)
 
 
-def _path(graph: Graph, start: int, within: set[int], wanted: Any) -> list[Edge]:
-    """Return a shortest path inside ``within`` whose last step satisfies ``wanted(source, edge)``."""
+def _path(graph: Graph, start: int, within: set[int], wanted: Callable[[Edge], bool]) -> list[Edge]:
+    """Return a shortest path inside ``within`` whose last step satisfies ``wanted``."""
     before: dict[int, tuple[int, Edge]] = {}
     queue = deque([start])
-    seen = {start}
     while queue:
         state = queue.popleft()
         for edge in graph.edges[state]:
             if edge.to is None or edge.to not in within:
                 continue
-            if wanted(state, edge):
+            if wanted(edge):
                 path = [edge]
                 while state != start:
                     state, last = before[state]
                     path.append(last)
                 return path[::-1]
-            if edge.to not in seen:
-                seen.add(edge.to)
+            if edge.to != start and edge.to not in before:
                 before[edge.to] = (state, edge)
                 queue.append(edge.to)
     raise AssertionError("the component is not strongly connected")
@@ -148,7 +146,7 @@ def _lasso(graph: Graph, component: set[int], fairness: Fairness) -> Lasso:
     }
     least = min(map(len, cycles.values()))
     starts = {start for start, cycle in cycles.items() if len(cycle) == least}
-    stem = [] if 0 in starts else _path(graph, 0, everything, lambda _, edge: edge.to in starts)
+    stem = [] if 0 in starts else _path(graph, 0, everything, lambda edge: edge.to in starts)
     start = stem[-1].to if stem else 0
     assert start is not None
     return Lasso(tuple(stem), tuple(cycles[start]), len(component))
@@ -158,15 +156,11 @@ def _cycle(graph: Graph, component: set[int], start: int, required: set[Action])
     cycle: list[Edge] = []
     here = start
     missing = set(required)
-
-    def is_missing(_: int, edge: Edge) -> bool:
-        return edge.action in missing
-
     while missing:
-        cycle += _path(graph, here, component, is_missing)
+        cycle += _path(graph, here, component, lambda edge: edge.action in missing)
         missing.difference_update(edge.action for edge in cycle)
         assert cycle[-1].to is not None
         here = cycle[-1].to
     if here != start or not cycle:
-        cycle += _path(graph, here, component, lambda _, edge: edge.to == start)
+        cycle += _path(graph, here, component, lambda edge: edge.to == start)
     return cycle

@@ -119,25 +119,18 @@ class _OutOfBounds(Exception):
     """The step would exceed the bounds."""
 
 
-class _UnknownSnapshot(Exception):
-    """A replica installed a snapshot that no replica has taken."""
-
-
-class _StepEffects:
+class _StepEffects(msgspec.Struct):
     """Collects the effects of a handler and of the self-addressed messages that it triggers."""
 
-    __slots__ = ("blocked", "events", "local", "notes", "own", "sent", "unsynced", "wrote")
-
-    def __init__(self, local: LocalState, blocked: bool) -> None:
-        self.local = local
-        self.blocked = blocked
-        """Whether later effects are blocked by a write that will never be durable."""
-        self.sent: list[int] = []
-        self.events: list[Event] = []
-        self.notes: list[str] = []
-        self.own: deque[Message] = deque()
-        self.wrote = False
-        self.unsynced = False
+    local: LocalState
+    blocked: bool
+    """Whether later effects are blocked by a write that will never be durable."""
+    sent: list[int] = []
+    events: list[Event] = []
+    notes: list[str] = []
+    own: deque[Message] = msgspec.field(default_factory=deque)
+    wrote: bool = False
+    unsynced: bool = False
 
 
 class Handlers:
@@ -182,7 +175,9 @@ class Handlers:
 
     def start(self, me: int) -> Outcome:
         """Boot replica ``me`` for the first time."""
-        return self._within_bounds(self._execute(LocalState(self._new(me), {}), "start", None, NORMAL))
+        outcome = self._execute(LocalState(self._new(me), {}), "start", None, NORMAL)
+        assert outcome is not None, "the initial steps exceed the bounds"
+        return outcome
 
     def restart(self, me: int, local: int, damage: Damage = None) -> Outcome | None:
         """Crash replica ``me`` and restart it from its disk. Returns None if that exceeds the bounds."""
@@ -215,11 +210,6 @@ class Handlers:
     def _new(self, me: int) -> Replica:
         return self.protocol(me, self._cluster, self._options.for_replica())
 
-    @staticmethod
-    def _within_bounds(outcome: Outcome | None) -> Outcome:
-        assert outcome is not None, "the initial steps exceed the bounds"
-        return outcome
-
     def _execute(self, before: LocalState, kind: StepKind, argument: Any, mode: int) -> Outcome | None:
         """Run the handler on a copy of the replica, then deliver its self-addressed messages."""
         self.calls += 1
@@ -248,12 +238,9 @@ class Handlers:
             raise
         except PropertyViolated as violation:
             local.broken = (violation.name, violation.detail)
-        except _UnknownSnapshot as error:
-            local.broken = (VALIDITY, str(error))
         except Exception as error:  # any exception in protocol code is a violation
             local.broken = (NO_EXCEPTION, f"{type(error).__name__}: {error}")
-        if run.unsynced and not self.uses_unsynced:
-            self.uses_unsynced = True
+        self.uses_unsynced |= run.unsynced
         number = self._intern(local)
         return Outcome(number, tuple(run.sent), tuple(run.events), tuple(run.notes), run.wrote)
 
@@ -319,7 +306,7 @@ class Handlers:
         elif tag == INSTALL:
             covered = self.snapshots.covered(a)
             if covered is None:
-                raise _UnknownSnapshot(f"replica {me} installs an unknown snapshot of position {a.position}")
+                raise PropertyViolated(VALIDITY, f"replica {me} installs an unknown snapshot of position {a.position}")
             local.incarnation = installed(local.incarnation, covered)
         elif self.tracks_history and tag != ANSWER:
             local.incarnation = extended(local.incarnation, tag, a, b)

@@ -65,11 +65,9 @@ class Observations:
 
     def _check(self, *replicas: Incarnations) -> Broken:
         verifier = Verifier(self._replicas, self._decides)
-        try:
-            for replica, incarnations in enumerate(replicas):
-                _feed(verifier, replica, incarnations)
-        except PropertyViolated as violation:
-            return (violation.name, violation.detail)
+        for replica, incarnations in enumerate(replicas):
+            if broken := _try(_feed, verifier, replica, incarnations):
+                return broken
         return None
 
     def _extend(self, incarnations: Incarnations, broken: Broken, events: tuple[Event, ...]) -> int:

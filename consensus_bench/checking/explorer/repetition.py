@@ -50,39 +50,28 @@ def repeat(
     execution.start()
     for proposer, command in enumerate(search.commands):
         execution.take(Event("request", proposer, command))
-    walk = _Walk(search, execution)
-    for edge in lasso.stem:
-        walk.take(edge)
+    offset = _follow(search, execution, lasso.stem, 0)
     begins = len(execution.steps) + 1
-    before = walk.higher
-    ends = higher = 0
-    for turn in range(TURNS):
-        for edge in lasso.cycle:
-            walk.take(edge)
-        if turn == 0:
-            ends = len(execution.steps)
-            higher = walk.higher - before
+    ends = []
+    for _ in range(TURNS):
+        offset = _follow(search, execution, lasso.cycle, offset)
+        ends.append(len(execution.steps))
     _check_goal_not_reached(search, execution)
-    return Repetition(execution.trace(spec, settings, None), begins, ends, f"rounds increased by {higher}")
+    higher = sum(edge.lowered for edge in lasso.cycle)
+    return Repetition(execution.trace(spec, settings, None), begins, ends[0], f"rounds increased by {higher}")
 
 
-class _Walk:
-    """Applies graph edges to an execution, converting shifted rounds back to real ones."""
-
-    def __init__(self, search: LivenessSearch, execution: Execution) -> None:
-        self.search = search
-        self.execution = execution
-        self.higher = 0
-        """The offset from shifted to real rounds."""
-
-    def take(self, edge: Edge) -> None:
+def _follow(search: LivenessSearch, execution: Execution, edges: tuple[Edge, ...], offset: int) -> int:
+    """Apply graph edges to an execution. ``offset`` converts shifted rounds to real ones; return its new value."""
+    for edge in edges:
         kind, source, to, name = edge.action
         if kind == "time-out":
-            self.execution.take(Event("timer", to, name))
+            execution.take(Event("timer", to, name))
         else:
-            message: Message = shift_rounds(self.search.subject, edge.message, self.higher)
-            self.execution.take(Event("deliver", to, (source, message)))
-        self.higher += edge.lowered
+            message: Message = shift_rounds(search.subject, edge.message, offset)
+            execution.take(Event("deliver", to, (source, message)))
+        offset += edge.lowered
+    return offset
 
 
 def _check_goal_not_reached(search: LivenessSearch, execution: Execution) -> None:
