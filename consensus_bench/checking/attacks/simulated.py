@@ -120,11 +120,9 @@ def _combine(findings: list[Finding]) -> Finding:
     A safety violation in any seed is conclusive. A loss of liveness is conclusive only if it occurs in every seed.
     """
     verdicts: list[Verdict] = [finding.verdict for finding in findings]
-    for verdict in (SAFETY, UNDECIDED, LIVENESS, HOLDS):
-        if verdict in verdicts:
-            number = verdicts.count(verdict)
-            first = findings[verdicts.index(verdict)]
-            detail = f"{number} of {len(findings)} runs have this result. In the first of them, " + first.explanation
-            conclusive = verdict != LIVENESS or number == len(findings)
-            return first.with_detail(detail, verdict=verdict if conclusive else UNDECIDED)
-    raise AssertionError("there are no runs")
+    verdict = min(verdicts, key=(SAFETY, UNDECIDED, LIVENESS, HOLDS).index)
+    number = verdicts.count(verdict)
+    first = findings[verdicts.index(verdict)]
+    detail = f"{number} of {len(findings)} runs have this result. In the first of them, " + first.explanation
+    conclusive = verdict != LIVENESS or number == len(findings)
+    return first.with_detail(detail, verdict=verdict if conclusive else UNDECIDED)

@@ -197,9 +197,8 @@ def _duel_hint(game: Game) -> _Hint:
     assert game.referee and copy.referee
     if game.referee.chosen():
         return _Hint("none", "No win: a value is chosen, and stays chosen.")
-    while not (copy.is_won or copy.referee.chosen()):
-        if len(copy.played) >= min(len(game.played) + _DUEL_MOVES, MAX_MOVES):
-            break
+    most_moves = min(len(game.played) + _DUEL_MOVES, MAX_MOVES)
+    while len(copy.played) < most_moves and not (copy.is_won or copy.referee.chosen()):
         copy.play(_duel_move(copy))
     if moves := _winning_moves(game, copy):
         return _Hint("win", f"A win is at most {plural(len(moves), 'move')} away.", moves)

@@ -9,6 +9,7 @@ ordinary ``Scenario``, which is checked, saved and shrunk like any other.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import combinations, permutations
 from random import Random
 from typing import Any, Final, Literal, TypeAlias
@@ -294,16 +295,6 @@ def _repair_after_membership_change(builder: _ScenarioBuilder) -> Scenario | Non
     return builder.scenario(faults, builder.open_loop(3, 0.3), members[-1:], 20, first_members=random.choice((0, 1, 3)))
 
 
-def _bad_links(builder: _ScenarioBuilder) -> Scenario | None:
-    """Some directed links of one replica are cut or slow."""
-    return _bad_replica(builder, draw_bad_links)
-
-
-def _bad_machine(builder: _ScenarioBuilder) -> Scenario | None:
-    """One replica has a slow CPU or disk."""
-    return _bad_replica(builder, draw_bad_machine)
-
-
 def _bad_replica(builder: _ScenarioBuilder, draw_faults: _DrawFaults) -> Scenario | None:
     """Build a scenario for bad_replica.py, with the default timers. The bad replica may have clients and any role.
 
@@ -443,8 +434,8 @@ KINDS: Final[dict[str, Callable[[_ScenarioBuilder], Scenario | None]]] = {
     "repair-under-load": _repair_under_load,
     "unreadable-records": _unreadable_records,
     "repair-after-membership-change": _repair_after_membership_change,
-    BAD_LINKS: _bad_links,
-    BAD_MACHINE: _bad_machine,
+    BAD_LINKS: partial(_bad_replica, draw_faults=draw_bad_links),
+    BAD_MACHINE: partial(_bad_replica, draw_faults=draw_bad_machine),
     "catch-up-on-slow-link": _catch_up_on_slow_link,
     "large-snapshot": _large_snapshot,
     "backlog-after-outage": _backlog_after_outage,

@@ -39,10 +39,7 @@ def fit_roles(options: dict[str, Any], fixed: Collection[str], size: int) -> Non
         return list(replicas_in(options, role))
 
     def has_leader() -> bool:
-        return not set(range(option_value(options, "first_members", 0) or size)) <= {
-            *given("witnesses"),
-            *given("learners"),
-        }
+        return any(may_lead(options, replica) for replica in range(option_value(options, "first_members", 0) or size))
 
     taken = {replica for role in ROLES if role in fixed for replica in given(role)}
     for role in ROLES:
@@ -51,10 +48,8 @@ def fit_roles(options: dict[str, Any], fixed: Collection[str], size: int) -> Non
         adjust("learners", ())
     if min(given("learners"), default=size) < option_value(options, "first_members", 0) or not has_leader():
         adjust("first_members", 0)
-    adjust(
-        "learners",
-        tuple(replica for replica in given("learners") if replica >= option_value(options, "first_members", 0)),
-    )
+    first_members = option_value(options, "first_members", 0)
+    adjust("learners", tuple(replica for replica in given("learners") if replica >= first_members))
     if not has_leader():
         adjust("witnesses", ())
         adjust("learners", ())

@@ -6,6 +6,7 @@ Each pass removes faults and then simplifies the other settings. Every attempt i
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import combinations
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -97,16 +98,11 @@ def _fewer_clients(scenario: Scenario, budget: _Budget) -> Scenario:
 
 def _fewer_sites(scenario: Scenario, budget: _Budget) -> Scenario:
     """Try to remove two replicas from a cluster of five or more."""
-    return _first_failing(
-        scenario,
-        (
-            msgspec.structs.replace(scenario, sites=tuple(s for s in scenario.sites if s not in (a, b)))
-            for number, a in enumerate(scenario.sites)
-            for b in scenario.sites[number + 1 :]
-            if len(scenario.sites) >= 5
-        ),
-        budget,
-    )
+    if len(scenario.sites) < 5:
+        return scenario
+    pairs = combinations(scenario.sites, 2)
+    remaining = (tuple(site for site in scenario.sites if site not in pair) for pair in pairs)
+    return _first_failing(scenario, (msgspec.structs.replace(scenario, sites=sites) for sites in remaining), budget)
 
 
 def _reset_settings(scenario: Scenario, budget: _Budget) -> Scenario:
