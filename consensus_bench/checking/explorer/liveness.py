@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator
+from functools import cache
 from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
@@ -131,10 +132,10 @@ class LivenessSearch:
         self._tracks_round_trips = timers == "patient" and not self.subject.ballot
         self._nodes: list[_Node] = []
         self._numbers: dict[Any, int] = {}
-        self._memo: dict[tuple[int, Input], Outcome] = {}
-        self._lowered: dict[tuple[int, int], int] = {}
-        self._rounds: dict[int | Message, tuple[int, ...]] = {}
-        self._lowered_messages: dict[tuple[Message, int], Message] = {}
+        self._step = cache(lambda number, event: self._call(self._nodes[number], event))
+        self._rounds_of = cache(self._find_rounds)
+        self._lower = cache(self._lower_node)
+        self._lower_message = cache(lambda message, down: shift_rounds(self.subject, message, -down))
         cluster = Cluster(replicas, (), None)
         self._first = [_Node(protocol(me, cluster, options.for_replica()), frozenset()) for me in range(replicas)]
 
@@ -242,12 +243,6 @@ class LivenessSearch:
             unique[source, to, message] = (before[0] | first, before[1] | second)
         return tuple((*key, *unique[key]) for key in sorted(unique, key=lambda key: (*key[:2], repr(key[2]))))
 
-    def _step(self, number: int, event: Input) -> Outcome:
-        key = (number, event)
-        if key not in self._memo:
-            self._memo[key] = self._call(self._nodes[number], event)
-        return self._memo[key]
-
     def _call(self, node: _Node, event: Input) -> Outcome:
         """Run one handler and deliver its self-addressed messages. Disks and crashes are not modelled."""
         replica = node.replica.clone()
@@ -323,22 +318,11 @@ class LivenessSearch:
         messages = ((s, to, self._lower_message(m, down), first, second) for s, to, m, first, second in in_flight)
         return (lower, self._canonical(tuple(messages))), down
 
-    def _rounds_of(self, what: int | Message) -> tuple[int, ...]:
+    def _find_rounds(self, what: int | Message) -> tuple[int, ...]:
         """Return the rounds in a message, or in the node with the given number."""
-        if what not in self._rounds:
-            value = self._nodes[what].replica if isinstance(what, int) else what
-            self._rounds[what] = tuple(rounds_in(self.subject, value))
-        return self._rounds[what]
+        value = self._nodes[what].replica if isinstance(what, int) else what
+        return tuple(rounds_in(self.subject, value))
 
-    def _lower_message(self, message: Message, down: int) -> Message:
-        key = (message, down)
-        if key not in self._lowered_messages:
-            self._lowered_messages[key] = shift_rounds(self.subject, message, -down)
-        return self._lowered_messages[key]
-
-    def _lower(self, number: int, down: int) -> int:
-        key = (number, down)
-        if key not in self._lowered:
-            node = self._nodes[number]
-            self._lowered[key] = self._intern(_Node(shift_rounds(self.subject, node.replica, -down), node.timers))
-        return self._lowered[key]
+    def _lower_node(self, number: int, down: int) -> int:
+        node = self._nodes[number]
+        return self._intern(_Node(shift_rounds(self.subject, node.replica, -down), node.timers))
