@@ -138,16 +138,15 @@ class Hosted(Replica):
 
     def _start(self, ctx: Context, campaign: bool = False) -> Node:
         self._node = Node(type(self).process())
+        election_ticks = self.ticks(self.options.election_timeout_ms[0])
         start = {
             "me": self.me,
             "size": self.cluster.size,
             "incarnation": ctx.incarnation,
             "campaign": campaign,
             "tick_ms": self._tick_ns / NS_PER_MS,
-            "election_ticks": self.ticks(self.options.election_timeout_ms[0]),
-            "heartbeat_ticks": min(
-                self.ticks(self.options.heartbeat_ms), self.ticks(self.options.election_timeout_ms[0]) - 1
-            ),
+            "election_ticks": election_ticks,
+            "heartbeat_ticks": min(self.ticks(self.options.heartbeat_ms), election_ticks - 1),
             "retry_ticks": self.ticks(self.options.retry_ms),
             "options": self.options,
         }

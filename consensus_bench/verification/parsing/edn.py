@@ -97,11 +97,10 @@ class Map(dict[Hashable, Any]):
 
 def read(text: str, max_depth: int | None = None) -> Iterator[Any]:
     """The values of ``text``. Raises ``EdnError``."""
-    found = read_value(text, 0, max_depth)
-    while found is not None:
+    at = 0
+    while found := read_value(text, at, max_depth):
         value, at = found
         yield value
-        found = read_value(text, at, max_depth)
 
 
 def read_value(text: str, at: int = 0, max_depth: int | None = None) -> tuple[Any, int] | None:
