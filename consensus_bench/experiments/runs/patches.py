@@ -48,9 +48,9 @@ def patches_of(entries: Iterable[str]) -> Iterator[str]:
 
 @cache
 def _constants(module: ModuleType) -> dict[str, object]:
-    """The numbers and strings that the module's source assigns."""
+    """The numbers and strings that the module's source assigns. A module under a former name may have no file."""
     values = dict(vars(module))
-    lines = _CONSTANT.findall(Path(module.__file__ or "").read_text(encoding="utf-8"))
+    lines = _CONSTANT.findall(Path(values["__file__"]).read_text(encoding="utf-8")) if "__file__" in values else []
     for name, expression in lines:
         values[name] = eval(expression, values)  # noqa: S307 (this package's own source)
     return {name: values[name] for name, _ in lines}
