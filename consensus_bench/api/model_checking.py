@@ -149,13 +149,12 @@ def explore(protocol: str | type[Replica], **settings: Unpack[ExploreSettings]) 
     jobs = 1 if held_in(spec) else given.jobs
     walks = None if given.runs is None else Plan(given.runs, given.steps, given.seed, jobs)
     prefix = None if after is None else call_uncompiled(partial(_read_prefix, after, spec))
-    report = call_uncompiled(
-        partial(campaign.explore, spec, bounds, settings_of(spec, given.options), given.properties, walks, prefix)
-    )
+    options = settings_of(spec, given.options)
+    report = call_uncompiled(partial(campaign.explore, spec, bounds, options, given.properties, walks, prefix))
     violation = report.trace.violation if report.trace else None
     result = ExploreResult(report.trace, violation, report, bounds, prefix, after_file)
     if draw and not result.violation and report.reached:
-        search = campaign.campaign_of(spec, bounds, settings_of(spec, given.options), given.properties, prefix)
+        search = campaign.campaign_of(spec, bounds, options, given.properties, prefix)
         result = msgspec.structs.replace(result, trace=call_uncompiled(partial(witness, search, report)))
     if result.trace and (trace or draw):
         result.save(trace, draw=draw)

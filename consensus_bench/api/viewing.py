@@ -102,8 +102,9 @@ def view(
     'raft.html'
     """
     check_choice("--format", format, ("html", "perfetto"))
-    selection = _selection(protocols, seed, site, percentile, only, operation, between)
-    selection = msgspec.structs.replace(selection, fault=fault)
+    _check_selectors(site, percentile, only, operation, between)
+    labels = tuple(names("--protocols", protocols)) if protocols else ()
+    selection = Selection(labels, seed, site, percentile, _operation(operation), _window_ns(between), fault, only)
     file = None if out is None else Path(out)
     if file is not None:
         if file.is_dir():
@@ -226,15 +227,7 @@ def _file_scene(path: Path) -> Scene:
     return mark_missing_rule(game.scene(), game.trace())
 
 
-def _selection(
-    protocols: str | Sequence[str],
-    seed: int | None,
-    site: str | None,
-    percentile: Any,
-    only: str | None,
-    operation: Any,
-    window: Any,
-) -> Selection:
+def _check_selectors(site: str | None, percentile: Any, only: str | None, operation: Any, window: Any) -> None:
     given = {"--operation": operation, "--between": window, "--site": site, "--percentile": percentile, "--only": only}
     flags = [flag for flag, value in given.items() if value is not None]
     if len(flags) > 1 and flags[0] in ("--operation", "--between"):
@@ -243,8 +236,6 @@ def _selection(
         raise ConfigError(f"--percentile {percentile}: must be a number from 0 to 100")
     if only is not None:
         check_choice("--only", only, OPERATION_KINDS)
-    labels = tuple(names("--protocols", protocols)) if protocols else ()
-    return Selection(labels, seed, site, percentile, _operation(operation), _window_ns(window), kind=only)
 
 
 def _joined(value: object) -> str:

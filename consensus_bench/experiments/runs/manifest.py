@@ -224,25 +224,15 @@ def _deployment_settings(setup: Setup) -> dict[str, Any]:
     if setup.geography.loads:
         settings["loads"] = dict(zip(setup.client_sites, setup.geography.loads, strict=True))
         settings["divides_rate"] = setup.divides_rate
-    if setup.own_leaders:
-        settings["own_leader_choices"] = {label: choice for label, (_, choice) in setup.own_leaders.items()}
 
-    entries = _tied_entries(setup)
-    if entries:
-        settings["entry_replicas"] = entries
-
-    homes = _group_leaders(setup)
-    if homes:
-        settings["group_leaders"] = homes
-
-    counting = [entry.label for entry in setup.entries if entry.protocol.counts_replies]
-    if counting:
-        settings["counts_replies"] = counting
-
-    roles = _roles(setup)
-    if roles:
-        settings["roles"] = roles
-    return settings
+    optional = {
+        "own_leader_choices": {label: choice for label, (_, choice) in setup.own_leaders.items()},
+        "entry_replicas": _tied_entries(setup),
+        "group_leaders": _group_leaders(setup),
+        "counts_replies": [entry.label for entry in setup.entries if entry.protocol.counts_replies],
+        "roles": _roles(setup),
+    }
+    return settings | {key: value for key, value in optional.items() if value}
 
 
 def _group_leaders(setup: Setup) -> dict[str, list[str]]:
