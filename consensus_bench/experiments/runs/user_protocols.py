@@ -76,12 +76,24 @@ def reproduces(spec: str, live: object) -> bool:
     """Whether a worker that loads ``spec`` gets the equal of ``live``. A spec without a name is a whole module."""
     target, _, name = spec.rpartition(":")
     with suppress(Exception, SystemExit):  # the import may fail in any way
-        user_code.load(target)
-        snapshot = user_code.snapshots()[target]
+        snapshot = _snapshot_of(target)
         module = _import_afresh(target, snapshot)
         first = _first_imports.setdefault((snapshot.root, snapshot.digest()), module)
         return all(alike(live, getattr(each, name) if name else each) for each in {module, first})
     return False
+
+
+def _snapshot_of(target: str) -> user_code.Snapshot:
+    """Load ``target``, but keep the modules that the live object reads, so that a later ``import`` still finds them."""
+    before = dict(sys.modules)
+    user_code.load(target)
+    snapshot = user_code.snapshots()[target]
+    for name in snapshot.sources.keys() & before.keys() - {snapshot.root}:
+        sys.modules[name] = before[name]
+        parent, _, child = name.rpartition(".")
+        if parent in before:
+            setattr(before[parent], child, before[name])
+    return snapshot
 
 
 def _import_afresh(target: str, snapshot: user_code.Snapshot) -> ModuleType:

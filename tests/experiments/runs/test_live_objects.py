@@ -189,6 +189,20 @@ def test_an_imported_class_is_compared_with_its_file(notebook):
     assert find_protocol(spec_of(module.Held)).delay() == 40
 
 
+@pytest.mark.parametrize("name", ["own_settings", "own_package.settings"])
+def test_a_module_that_is_imported_again_is_the_one_that_the_class_reads(notebook, name):
+    Path("own_package").mkdir()
+    Path("own_package/__init__.py").touch()
+    Path(name.replace(".", "/") + ".py").write_text("D = 10")
+    Path("own_protocol.py").write_text(f"import {name}" + HELD.format(f"{name}.D"))
+    module = importlib.import_module("own_protocol")
+    assert spec_of(module.Held) == f"{module.__file__}:Held"
+    for delay in (40, 70):
+        importlib.import_module(name).D = delay
+        assert find_protocol(spec_of(module.Held)) is module.Held
+        assert module.Held.delay() == delay
+
+
 def test_a_class_of_a_test_module_may_assert(notebook):
     assert spec_of(Asserting) == f"{__file__}:Asserting"
 
