@@ -15,6 +15,8 @@ _STUDY = f"study {_TINY} --runs 1 --vary size=16"
 _FAILOVER = f"failover {_RAFT} --rate 30 --runs 5"
 _NO_QUORUM = f"failover {_RAFT} --rate 30 --runs 1 --fault crash:majority --at 2 --duration 6"
 _SHORT = "--clients 1 --runs 1 --duration 3"
+_REGION = f"compare --sites Frankfurt:3 --protocols raft,epaxos {_QUIET} --clients 1 --runs 2 --duration 2 --no-sweeps"
+_BEST_READS = f"--sites Virginia,Oregon,Dublin --protocols raft-hashicorp {_QUIET} {_SHORT} --reads 0.9 --read-by best"
 _PLAN = "plan --no-proof --jobs 1 --json"
 
 SCRIPTS = {
@@ -54,6 +56,24 @@ SCRIPTS = {
         "",
         f"compare {_RAFT} {_SHORT} --load-rates 20 --conflict-levels 0,50 --conflict-duration 1 --out run --json",
         "plot run conflict_p99 --out figures",
+    ),
+    "one-region": (
+        _REGION,
+        f"{_REGION} --out same --json",
+        "diff baseline same --json",
+        f"{_REGION} --limit p50_ms=100 --out same",
+        "plot same --out figures",
+    ),
+    "timeline": (
+        f"failover {_RAFT} --rate 100 --runs 2 --at 2 --duration 10",
+        "plot baseline timeline --out figures",
+        f"failover baseline/scenario.toml {_QUIET} --out same --json",
+        "diff baseline same --json",
+    ),
+    "best-reads": (
+        f"study {_BEST_READS} --vary size=16",
+        f"study baseline/scenario.toml {_QUIET} --out same",
+        "diff baseline same",
     ),
     "plan": (
         "",

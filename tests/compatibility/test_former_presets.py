@@ -257,3 +257,13 @@ def test_a_trace_responds_on_a_quorum_only_if_it_records_that(spec, recorded):
 
 def test_a_study_of_read_modes_keeps_the_former_lease(tmp_path):
     assert options_in(written(tmp_path, "multi-paxos", 7, vary={"multi-paxos.reads": ["lease"]})).lease_ms == 1000
+
+
+@pytest.mark.parametrize("entry", ["raft-hashicorp", "h=raft-hashicorp+groups"])
+@pytest.mark.parametrize(
+    ("release", "given", "reads"), [("0.15.0", "best", "lease"), ("0.15.0", "log", "log"), ("0.16.0", "best", "index")]
+)
+def test_a_saved_study_keeps_hashicorps_best_reads(tmp_path, entry, release, given, reads):
+    path = written(tmp_path, entry, 14, options={"*": {"reads": given}}, **KINDS["study"])
+    (tmp_path / "manifest.json").write_text(json.dumps({"code": {"version": release}}))
+    assert options_in(path.rename(tmp_path / "scenario.toml")).reads == reads
