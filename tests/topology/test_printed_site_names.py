@@ -1,6 +1,7 @@
 """Every name under which the output shows a site selects that site again."""
 
 import pytest
+from msgspec.structs import replace
 
 from consensus_bench.api.scenarios import Source
 from consensus_bench.contract import ConfigError
@@ -26,6 +27,12 @@ def test_each_printed_form_names_its_site():
         for name in (places.city(site), places.both(site), places.with_code(site), setup.topology.label(site)):
             assert matching_sites(setup.topology, name, setup.sites) == (site,)
             assert resolve_sites(AWS, [name]) == ((site,), ())
+
+
+def test_a_label_names_a_site_of_several_words():
+    renamed = replace(AWS, sites=tuple("main office" if site == "eu-west-1" else site for site in AWS.sites))
+    assert renamed.label("main office") == "Dublin main office"
+    assert renamed.find("Dublin main office") == renamed.find("Dublin (main office)") == ("main office",)
 
 
 def test_the_sites_of_a_plan_can_be_passed_on():
