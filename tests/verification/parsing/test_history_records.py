@@ -272,6 +272,26 @@ def test_a_record_without_its_operation_is_not_taken_for_settings(tmp_path: Path
         linearizable(tmp_path, form % json.dumps(LOST_WRITE[1]._asdict()))
 
 
+@pytest.mark.parametrize(
+    "write",
+    [
+        '{"op": "put", "key": "a", "value": "1", "end": 3}',
+        '{"client": 0, "key": "a", "value": "1", "start": 0, "end": 3}',
+    ],
+)
+@pytest.mark.parametrize(
+    "form",
+    [
+        '{"setup": WRITE, "history": [READ]}',
+        '{"reads": [READ], "writes": {"1": WRITE}}',
+        '{"history": [READ, {"request": WRITE}]}',
+    ],
+)
+def test_a_damaged_write_with_a_name_is_not_taken_for_settings(tmp_path: Path, form: str, write: str) -> None:
+    with pytest.raises(ConfigError, match="history:1: "):
+        linearizable(tmp_path, form.replace("WRITE", write).replace("READ", json.dumps(LOST_WRITE[1]._asdict())))
+
+
 def test_a_later_record_that_is_not_json_is_refused(tmp_path: Path) -> None:
     write, read = (each._asdict() for each in LOST_WRITE)
     with pytest.raises(ConfigError, match="history:2: "):
