@@ -11,7 +11,8 @@ from typing import Final, TypeAlias
 import msgspec
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.simulation.workload import Workload, operations, with_locality
+from consensus_bench.inputs.workloads.trace_replay import Replay
+from consensus_bench.simulation.workload import Operation, Workload, operations, with_locality
 
 _Operation: TypeAlias = tuple[Hashable, str, Hashable]
 """Its site, kind and key."""
@@ -42,7 +43,8 @@ def hot_write_share(manifest: Manifest, replayed: Iterable[_Operation] = ()) -> 
         return workload.conflict / 100 * (1 - workload.reads)
 
     loads = tuple(manifest.loads.values()) if manifest.divides_rate else ()
-    sample = list(replayed if workload.from_trace else _drawn(workload, sites, loads))
+    drawn = ((site, kind, key) for site, (kind, key, _, _) in drawn_operations(workload, 1, sites, loads))
+    sample = list(replayed if workload.from_trace else drawn)
     writers = defaultdict(list)
     for site, kind, key in sample:
         if kind != "get":
@@ -51,11 +53,13 @@ def hot_write_share(manifest: Manifest, replayed: Iterable[_Operation] = ()) -> 
     return most / len(sample) if most >= _MIN_WRITES else 0.0
 
 
-def _drawn(workload: Workload, sites: int, loads: tuple[float, ...]) -> Iterator[_Operation]:
-    """Draw the first operations of each site. Hot keys that move are sampled before they do."""
+def drawn_operations(
+    workload: Workload, seed: int, sites: int, loads: tuple[float, ...], replay: Replay | None = None
+) -> Iterator[tuple[int, Operation]]:
+    """Draw the first operations of each site, with that site. Hot keys that move are sampled before they do."""
     length = min(_SAMPLE, workload.hot_move_every) if workload.keys == "hotspot" else _SAMPLE
     for site, load in enumerate(loads or [1.0] * sites):
-        stream = operations(workload, seed=1, client=site, clients=sites, loads=loads)
-        if workload.locality is not msgspec.UNSET:
-            stream = with_locality(stream, workload, seed=1, client=site, site=site, sites=sites)
-        yield from ((site, kind, key) for kind, key, _, _ in islice(stream, round(length * load)))
+        stream = replay.mix.operations(site, sites, site) if replay else operations(workload, seed, site, sites, loads)
+        if workload.locality is not msgspec.UNSET and not replay:
+            stream = with_locality(stream, workload, seed, site, site, sites)
+        yield from ((site, operation) for operation in islice(stream, round(length * load)))

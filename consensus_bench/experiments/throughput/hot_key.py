@@ -11,8 +11,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from itertools import islice
+from collections.abc import Callable, Sequence
 from typing import Final
 
 import msgspec
@@ -20,8 +19,9 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.runs.probes import Probe
+from consensus_bench.experiments.throughput.contention import drawn_operations
 from consensus_bench.experiments.throughput.search import BUSY
-from consensus_bench.simulation.workload import Operation, Workload, operations, with_locality
+from consensus_bench.simulation.workload import Workload
 
 STEP: Final = 2.0
 """A rate that is not served is divided by this factor. The limit is not sharp, so a finer search would find noise."""
@@ -30,8 +30,6 @@ _MAX_KEY_RATE: Final = 2000.0
 """The range of operations per second in which a key is tested."""
 _MAX_KEY_SHARE: Final = 0.7
 """The key gets at most this share of the estimate. Nearer to it, the estimate's own bottleneck could fail the check."""
-_SAMPLE: Final = 2000
-"""The number of operations per client site in which the hottest key is looked for."""
 _SHORT_OPERATIONS: Final = 500
 _LONG_OPERATIONS: Final = 3000
 _MIXED_OPERATIONS: Final = 10_000
@@ -134,24 +132,10 @@ def _hottest_key(setup: Setup, seed: int) -> tuple[float, Workload]:
         one_key = Workload(conflict=100.0, reads=workload.reads, swaps=workload.swaps, size=workload.size)
         return workload.conflict / 100, replace(one_key, checker_swaps=workload.checker_swaps)
 
-    sample = list(_sample(setup, seed))
+    open_loop = replace(workload, rate=1.0)
+    drawn = drawn_operations(open_loop, seed, len(setup.client_sites), setup.geography.loads, setup.replay)
+    sample = [operation for _, operation in drawn]
     [(hottest, count)] = Counter(key for _, key, _, _ in sample).most_common(1)
     write_sizes = [size for kind, key, _, size in sample if key == hottest and kind != "get"]
     reads = 1 - len(write_sizes) / count
     return count / len(sample), Workload(conflict=100.0, reads=reads, size=min(write_sizes, default=0))
-
-
-def _sample(setup: Setup, seed: int) -> Iterator[Operation]:
-    """Yield the first operations of each site of an open loop. Hot keys that move are sampled before they do."""
-    workload = replace(setup.workload, rate=1.0)
-    sites = len(setup.client_sites)
-    length = min(_SAMPLE, workload.hot_move_every) if workload.keys == "hotspot" else _SAMPLE
-    loads = setup.geography.loads
-    for site, load in enumerate(loads or [1.0] * sites):
-        if setup.replay:
-            stream = setup.replay.mix.operations(site, sites, site)
-        else:
-            stream = operations(workload, seed, site, sites, loads)
-            if workload.locality is not msgspec.UNSET:
-                stream = with_locality(stream, workload, seed, site, site, sites)
-        yield from islice(stream, round(length * load))
