@@ -10,13 +10,11 @@ import msgspec
 from consensus_bench.contract.registry import has_groups
 from consensus_bench.experiments.config.fields import Condition, Config, Setting, as_text
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.run_lengths import lasts
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.inputs.notices import Doubt, warn_once
 from consensus_bench.inputs.workloads.sources import parse_workload, source_table
 from consensus_bench.simulation.faults.effects import Diagnosis
-from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.groups.layout import GROUP_OPTIONS, Layout
 from consensus_bench.simulation.profiles import find_profile, profile_names
 
@@ -45,10 +43,6 @@ def ignored_settings(setup: Setup) -> dict[str, str]:
     if setup.workload.keys == "scrambled" and 0 < setup.workload.skew < _LEAST_YCSB_SKEW:
         fact = f"YCSB's keys are nearly uniform with a Zipfian constant below {_LEAST_YCSB_SKEW}"
         found["workload.zipf_constant"] = Doubt(f"{fact}; for that skew, use --workload zipf", f"{fact}.")
-    temporary = [fault_line(fault) for fault in scenario.faults if not lasts(fault, scenario.duration)]
-    if temporary and scenario.command == "throughput":
-        fact = "Throughput is measured without temporary faults"
-        found["faults"] = Doubt(f"{fact} ({'; '.join(temporary)}); `failover` measures the recovery", f"{fact}.")
     for table in scenario.declared().values():
         for entry, conditions in table.entry_needs.items():
             name = f"{table.key}.{entry}"

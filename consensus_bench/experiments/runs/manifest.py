@@ -16,6 +16,7 @@ from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.roles import combined, why_missing
+from consensus_bench.experiments.config.run_lengths import lasts
 from consensus_bench.experiments.config.run_list import Run, conflict_levels, load_levels
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.plausibility import jitter_cv
@@ -24,6 +25,7 @@ from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.provenance import trace_manifest
 from consensus_bench.experiments.runs.run_folder import RunFolder
 from consensus_bench.simulation.faults.effects import Diagnosis
+from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.topology import Topology
 
 SCENARIO_FILE: Final = "scenario.toml"
@@ -179,6 +181,7 @@ def manifest_settings(setup: Setup, diagnoses: Iterable[Diagnosis] = ()) -> dict
     """Return the settings for a manifest, including those that were chosen automatically."""
     scenario = setup.scenario
     ignored = [*ignored_settings(setup).values(), *setup.warnings, *warn_of_database(setup)]
+    temporary = [fault_line(fault) for fault in scenario.faults if not lasts(fault, scenario.duration)]
     return {
         "seeds": scenario.seeds,
         **_protocol_settings(setup),
@@ -187,6 +190,7 @@ def manifest_settings(setup: Setup, diagnoses: Iterable[Diagnosis] = ()) -> dict
         "profile": msgspec.to_builtins(setup.profile),
         **_jitter_settings(setup),
         "fault_kinds": fault_meanings(),
+        **({"omitted_faults": temporary} if temporary and scenario.command == "throughput" else {}),
         **_workload_settings(setup),
         **for_manifest([*ignored, *warn_of_tiny_timeouts(diagnoses)]),
         "load_levels": load_levels(setup) or None,

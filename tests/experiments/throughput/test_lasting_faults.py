@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 from searching import NEARBY, SLOW_CPU, planned, searched
 
-from consensus_bench.experiments.config.ignored import ignored_settings
-from consensus_bench.experiments.config.resolve import prepare
+from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.runs.manifest import manifest_settings
 from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.shared_setup import SharedSetup, own_manifests
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
 from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.tables import CAUSE, cause
+from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 
 QUIET = {"*": {"heartbeat_ms": 1000, "retry_ms": 2000, "election_timeout_ms": [3000, 6000]}}
 
@@ -139,12 +143,25 @@ def test_only_the_lasting_faults_are_simulated_and_they_cover_the_later_measurem
     assert crash.kind == "crash" and crash.time_ns("duration") / 1e9 > settings.duration_s
 
 
-def test_a_warning_names_the_faults_that_the_search_omits() -> None:
+def test_a_condition_and_no_warning_names_the_faults_that_the_search_omits() -> None:
+    def recorded(setup: Setup) -> Manifest:
+        return Manifest.of(msgspec.to_builtins(manifest_settings(setup)))
+
     lasting, temporary = "crash:us-west-2@0+2", "pause:leader@1+100ms"
-    warning = ignored_settings(planned(faults=[lasting, temporary]).setup)["faults"]
-    assert temporary in warning and "crash" not in warning
-    assert "faults" not in ignored_settings(planned(faults=[lasting]).setup)
-    assert "faults" not in ignored_settings(prepare(make_scenario({"faults": [temporary]})))
+    manifest = recorded(planned(faults=[lasting, temporary]).setup)
+    [note] = [line for line in cluster_lines(manifest) if temporary in line]
+    assert (manifest.omitted_faults, manifest.warnings, note.kind) == ([temporary], [], "condition")
+    assert not recorded(planned(faults=[lasting]).setup).omitted_faults
+    assert not recorded(prepare(make_scenario({"faults": [temporary]}))).omitted_faults
+
+
+def test_a_study_keeps_the_omitted_faults_of_each_combination() -> None:
+    shared = SharedSetup()
+    for seconds in (0.1, 0.2, 2):
+        shared.add(planned(faults=[f"pause:leader@1+{seconds}"], duration=2).setup)
+    stored = shared.as_data([{"seconds": seconds} for seconds in (0.1, 0.2, 2)])
+    omitted = [own.omitted_faults for _, own in own_manifests(stored, "throughput")]
+    assert omitted == [["pause:leader@1+100ms"], ["pause:leader@1+200ms"], []]
 
 
 def test_sweeps_start_with_the_leader_of_the_probes() -> None:
