@@ -65,7 +65,7 @@ def test_a_verdict_on_reads_names_its_condition(tmp_path, mode, condition):
     ("median_ms", "times", "cell"),
     [
         (0, [0, 0, 0], "none in 3 trials"),
-        (0, [0, 0, 0, 500, 1900], "up to 1.9 s in 2 of 5, else none"),
+        (0, [0, 0, 0, 500, 1900], "none in 3 of 5; max 1.9 s"),
         (0, [0, 0, 0, 500, math.inf], "not recovered in 1 of 5 trials"),
         (5, [0, 5, 5], "median; none in 1 of 3 trials"),
         (5, [4, 5, 6], "median, 3 trials"),

@@ -106,7 +106,7 @@ def test_the_row_and_the_verdict_come_from_the_trials_with_the_workload(outages,
     rows = rows_on(run, "failover")
     assert rows[SURVIVING_SITES].values["epaxos"] == median_ms and not {SURVIVING, OWN_WORKLOAD} & rows.keys()
     _, cells = rows["failover_surviving_sites_p95_ms"].pair
-    assert {0: "none in 9", 1: "1.3 s in 1 of 9", 8: "none in 1 of 9"}[outages] in cells["epaxos"]
+    assert {0: "none in 9", 1: "none in 8 of 9; max 1.3 s", 8: "none in 1 of 9"}[outages] in cells["epaxos"]
     assert sorted(run.downtimes().query("protocol == 'epaxos'")["downtime_ms"]) == sorted(loaded["epaxos"])
     assert run.scores.loc["epaxos", [SURVIVING, SURVIVING_SITES]].tolist() == [0, median_ms]
 
