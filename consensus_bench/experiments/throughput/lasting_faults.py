@@ -50,8 +50,9 @@ class SteadyState(msgspec.Struct, frozen=True):
 
     def lengthened(self, run: Run) -> Run:
         """Give ``run`` a warm-up and a measurement that suit the latency under the faults."""
-        measured_s = min(_MEASURED_LATENCIES * self._latency_s, MAX_SECONDS)
-        return replace(run, settings=at_least(run.settings, _RAMP_LATENCIES * self._latency_s, measured_s))
+        latency_s = 0.0 if self.survey is None else self.survey.numbers.service.p95_ms / 1000
+        measured_s = min(_MEASURED_LATENCIES * latency_s, MAX_SECONDS)
+        return replace(run, settings=at_least(run.settings, _RAMP_LATENCIES * latency_s, measured_s))
 
     def settled(self, run: Run) -> Run:
         """Return ``run`` with the faults, and with the time to settle before its load."""
@@ -106,7 +107,3 @@ class SteadyState(msgspec.Struct, frozen=True):
             return ()
         sites = range(len(self.search.setup.client_sites))
         return tuple(site for site in sites if site not in self.survey.numbers.service.served)
-
-    @property
-    def _latency_s(self) -> float:
-        return 0.0 if self.survey is None else self.survey.numbers.service.p95_ms / 1000
