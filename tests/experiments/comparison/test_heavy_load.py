@@ -33,8 +33,11 @@ def setup_with(**settings):
         ({"sites": ["us-east-1:3"], "workload": {"rate": 200}}, 0),
         ({"protocols": ["raft", "multi-paxos"]}, 0),
         ({"leader": "none"}, 0),
-        ({"options": {"*": {"window": 256}}}, 0),  # 1,200 ops/s in a round trip of 216 ms
-        ({"options": {"*": {"window": 2000}}}, 2000),
+        ({"options": {"raft": {"window": 256}}}, 2000),  # 3,800 ops/s with a quorum 66 ms away
+        ({"options": {"raft": {"window": 100}}}, 0),
+        ({"options": {"raft": {"window": 256}}, "leader": "Singapore"}, 0),  # its quorum is 163 ms away
+        ({"options": {"raft": {"window": 200}}, "sites": ["Virginia", "Ohio", "Oregon"]}, 4000),  # it sustains 13,000
+        ({"options": {"*": {"window": 2000}}}, 4000),
         ({"protocols": ["raft-hashicorp", "epaxos"]}, 0),
         ({"protocols": ["raft-etcd", "epaxos"]}, 4000),
     ],
