@@ -30,7 +30,7 @@ def _latencies(run: ComparisonFolder) -> Frame:
 
 
 def latency_timeline(run: ComparisonFolder) -> Figure:
-    """Draw each site's mean latency by the time of arrival, with a panel per protocol."""
+    """Draw a panel per protocol with each site's mean latency by time of arrival. A pause in arrivals is a gap."""
     duration_s = run.recorded.scenario.duration
     count = len(run.protocols)
     rows = _latencies(run)
@@ -44,7 +44,9 @@ def latency_timeline(run: ComparisonFolder) -> Figure:
         by_site = split_by(rows[rows["protocol"] == protocol], "site")
         for site in filter(by_site.__contains__, run.client_sites):
             means = by_site[site].groupby("time_s")["ms"].mean()
-            axes.plot(means.index, means, color=looks.colour(site), lw=1.3, label=city(site))
+            before_pauses = means.index[:-1][means.index[1:] - means.index[:-1] > 2.5 * step_s]
+            means = means.reindex(means.index.union(before_pauses + step_s))
+            axes.plot(means.index, means, drawstyle="steps-post", color=looks.colour(site), lw=1.3, label=city(site))
         if len(run.faults):
             faults = shown_faults(run)[run.faults["protocol"] == protocol]
             shade(axes, faults)
@@ -59,6 +61,8 @@ def latency_timeline(run: ComparisonFolder) -> Figure:
     if rows["ms"].max() > _LOG_SCALE_RATIO * rows["ms"].median() > 0:
         axes.set_yscale("log")
         axes.minorticks_off()
+        if axes.dataLim.ymax < 100 * axes.dataLim.minposy:  # powers of ten alone could give a single label
+            axes.locator_params(axis="y", subs=(1, 3), numticks=9)
         axes.yaxis.set_major_formatter("{x:,g}")
     else:
         axes.set_ylim(bottom=0)
