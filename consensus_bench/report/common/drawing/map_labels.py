@@ -124,8 +124,7 @@ def _settle(options: list[tuple[_Placed, Costs]], order: Any) -> tuple[Points, f
 
 
 def _join(placed: list[_Placed]) -> _Placed:
-    fields = ("centre", "low", "high", "anchor", "end")
-    return _Placed(*(np.array([getattr(one, field) for one in placed]) for field in fields))
+    return _Placed(*(np.array([getattr(one, field) for one in placed]) for field in _Placed.__struct_fields__))
 
 
 def _candidates(anchor: Points, size: Points, around: Surroundings) -> tuple[_Placed, Costs]:

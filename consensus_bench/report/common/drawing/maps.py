@@ -9,7 +9,7 @@ import math
 from collections.abc import Mapping, Sequence
 from functools import partial
 from io import BytesIO
-from itertools import combinations, pairwise
+from itertools import combinations
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -126,7 +126,7 @@ def world_map(
     unknown = [site for site in shown if topology.place(site) is None]
 
     stacks = _stacks(topology, shown, leader)
-    places = _places(topology, [site for site in shown if site in stacks])
+    places = {site: place for site in shown if site in stacks and (place := topology.place(site))}
     top_of = {site: top for top, stack in stacks.items() for site in stack}
     markers = _marker_roles(stacks, replicas, witnesses, learners, leader)
     client_ms = {top_of.get(site, site): ms for site, ms in (latency_ms or {}).items()}
@@ -156,11 +156,6 @@ def _stacks(topology: Topology, sites: Sequence[str], leader: str | None) -> dic
         region, _ = split_zone(site)
         by_region.setdefault((region, topology.place(site)), []).append(site)
     return {stack[0]: stack for stack in by_region.values()}
-
-
-def _places(topology: Topology, sites: Sequence[str]) -> dict[str, Location]:
-    places = {site: topology.place(site) for site in sites}
-    return {site: place for site, place in places.items() if place is not None}
 
 
 def _marker_roles(
@@ -253,14 +248,17 @@ def _statistic(topology: Topology) -> str:
     return "" if topology.base == "rtt" else f" ({topology.base})"
 
 
+def coast_rings() -> list[Any]:
+    """Return the coasts as closed rings, each an array of (longitude, latitude)."""
+    with np.load(BytesIO((shipped_folder() / "coastlines.npz").read_bytes())) as data:
+        return np.split(data["points"] / 100, data["starts"][1:-1])
+
+
 def _coast_lines() -> Outline:
     """Return all land as one path. Polygons that cross the antimeridian are repeated on the other side."""
     from matplotlib.path import Path as Outline
 
-    with np.load(BytesIO((shipped_folder() / "coastlines.npz").read_bytes())) as data:
-        points = data["points"] / 100
-        starts = data["starts"]
-    rings = [points[a:b] for a, b in pairwise(starts)]
+    rings = coast_rings()
     turn = np.array([360.0, 0.0])
     east = [ring - turn for ring in rings if ring[:, 0].max() > 180]
     west = [ring + turn for ring in rings if ring[:, 0].min() < -180]

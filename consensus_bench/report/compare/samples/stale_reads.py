@@ -65,9 +65,8 @@ def staleness_tables(run: ComparisonFolder) -> list[Table]:
             outdated = f"{r['outdated_share']:.2%}"
             rows.append([places.both(site), protocol, reads, *_times(run, protocol, r, site), outdated])
     columns = ["site", "protocol", "reads", *_TIMES.values(), "outdated"]
-    return (
-        [Table("Staleness of local reads by site.", columns, rows, 2, grouped=True, footnote=_MEANING)] if rows else []
-    )
+    caption = "Staleness of local reads by site."
+    return [Table(caption, columns, rows, 2, grouped=True, footnote=_MEANING)] if rows else []
 
 
 def _times(run: ComparisonFolder, protocol: str, row: Row, site: str = "ALL") -> list[str]:
