@@ -121,6 +121,15 @@ def test_only_a_slow_cpu_without_clients_is_discounted(fits_usage: bool) -> None
     assert [utilization(NEARBY[:1]), utilization(NEARBY[2:])] == pytest.approx([0.1, 0.4], rel=0.1)
 
 
+def test_a_slow_cpu_that_serves_local_reads_is_needed() -> None:
+    profile = {"base": "zero", "execute_us": 1000, "sites": {NEARBY[2]: {"execute_us": 4000}}}
+    options = {"*": {"reads": "local"}}
+    search = planned(profile=profile, client_sites=NEARBY[2:], route="leader", options=options, workload={"reads": 0.5})
+    settings = replace(search.settings(100, paced=True), duration_s=1.5)
+    probe = Prober(search, lambda run: measure(run)[0]).probe_with(settings)
+    assert probe.utilization == probe.numbers.usage[2].cpu > probe.numbers.usage[0].cpu
+
+
 @pytest.mark.parametrize(
     ("batch_size", "rate", "warmup_s", "measured_s"),
     [(100, 2000, 5, 5), (10_000, 2000, 5, 5), (100, 10, 16, 16), (100, 20_000, 0.5, 1.5), (1, 10, 0.5, 1.5)],
