@@ -332,6 +332,7 @@ def test_all_prints_a_summary_table(monkeypatch: pytest.MonkeyPatch, capsys: pyt
 
     few: dict[str, Attack] = {name: ATTACKS[name] for name in ("no-phase-1", "one-vote")}
     monkeypatch.setattr("consensus_bench.api.broken_variants.pool_size", lambda *_: 1)
+    monkeypatch.setattr("consensus_bench.api.broken_variants.ATTACKS", few)
     monkeypatch.setattr("consensus_bench.checking.attacks.registry.ATTACKS", few)
     monkeypatch.setattr("consensus_bench.checking.attacks.registry.run_attack", with_known_outcome)
     run_command("--all")
