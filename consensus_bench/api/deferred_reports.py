@@ -8,7 +8,6 @@ is rerun, and only if all its code is part of this package: a folder may come fr
 from __future__ import annotations
 
 import json
-import shlex
 import shutil
 import sys
 from collections.abc import Callable, Iterator
@@ -23,6 +22,7 @@ from consensus_bench.api.uncompiled import call_uncompiled
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import writing
 from consensus_bench.contract.phases import phase
+from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.foreign_code import foreign_code
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
@@ -115,7 +115,7 @@ def _require_shipped_code(folder: Path) -> None:
     if foreign:
         raise ConfigError(
             f"they would run {foreign[0]!r}. If you trust that code, repeat the run's command without --no-report, "
-            f"or use `consensus-bench view {shlex.quote(str(folder))}`"
+            f"or use `consensus-bench view {quoted(folder)}`"
         )
 
 

@@ -145,7 +145,7 @@ def _origin(source: object, selection: Selection) -> Origin:
         "--between": selection.window_ns and ":".join(as_text(ns / 1e9) for ns in selection.window_ns),
     }
     words = [word for flag, value in flags.items() if value is not None for word in (flag, as_text(value))]
-    return Origin.of_command("view", str(source), *words)
+    return Origin.of_command("view", source, *words)
 
 
 def _trace_of(source: object) -> Trace | None:

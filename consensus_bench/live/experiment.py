@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import platform
-import shlex
 import tomllib
 from collections.abc import Callable
 from functools import partial
@@ -12,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison.scorecard import write_scorecard
 from consensus_bench.experiments.config.command_line import command_line
@@ -92,7 +92,7 @@ def _run_all(live: LiveSetup, progress: Progress, parts: Checkpoints[Any]) -> Do
         path.name.removesuffix(_LOAD_SUFFIX): msgspec.msgpack.decode(path.read_bytes())
         for path in sorted(parts.path.glob(f"*{_LOAD_SUFFIX}"))
     }
-    command = _command(live) + (f" --etcd {shlex.quote(live.etcd_path)}" if live.etcd_path else "")
+    command = _command(live) + (f" --etcd {quoted(live.etcd_path)}" if live.etcd_path else "")
     done.manifest.update(
         command=command,
         violations=[msgspec.structs.replace(violation, replay=command) for violation in done.manifest["violations"]],

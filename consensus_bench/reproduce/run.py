@@ -6,7 +6,6 @@ tolerance or the explanation of an out-of-tolerance result therefore updates the
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Sequence
 from functools import partial
 from hashlib import sha256
@@ -17,6 +16,7 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.output import REPORT, images
+from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.hashed_code import REPRODUCE, hash_running
@@ -42,7 +42,7 @@ def reproduce(
     """
     experiments, groups = _prepare(names)
     tasks = [task for group in groups.values() for task in group]
-    command = shlex.join(["consensus-bench", KIND, *(["--all"] if list(names) == list(shipped()) else names)])
+    command = quoted("consensus-bench", KIND, *(["--all"] if list(names) == list(shipped()) else names))
 
     def write(parts: Checkpoints[Simulated]) -> Done:
         if (finished := sum(map(parts.holds, tasks))) < len(tasks):

@@ -6,7 +6,6 @@ with ``:fail`` had no effect.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from operator import itemgetter
@@ -15,6 +14,7 @@ from typing import Final, Literal, TypeAlias
 from msgspec import UNSET
 from msgspec.structs import asdict, replace
 
+from consensus_bench.contract.shell import quoted
 from consensus_bench.verification.linearizability import (
     DEFAULT_BUDGET,
     HistoryCheck,
@@ -145,7 +145,7 @@ def _order_assumptions(
 
 def _initial_assumption(seen: Mapping[Hashable, Hashable], other: HistoryCheck) -> str:
     values = set(seen.values())
-    flag = shlex.quote(write(values.pop() if len(values) == 1 and _UNSEEN not in values else FIRST_SEEN))
+    flag = quoted(write(values.pop() if len(values) == 1 and _UNSEEN not in values else FIRST_SEEN))
     verdict = "linearizable" if other.verdict == "holds" else "not decided"
     return f"keys start as nil; the history is {verdict} with --initial {flag}"
 

@@ -9,7 +9,6 @@ The output folder holds ``runs.csv`` (one row per run), ``pairs.csv``, ``summary
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -34,6 +33,7 @@ from consensus_bench.checking.soak.tables import write_pairs, write_runs, write_
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.errors import at_least
 from consensus_bench.contract.registry import display_name, find_protocol
+from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import MAX_SEED, Scenario, load_scenario
 from consensus_bench.experiments.metrics.latency import rounded
@@ -86,7 +86,7 @@ class Soak(msgspec.Struct, frozen=True, kw_only=True):
             parts = value if isinstance(value, list | tuple) else [value]
             text = ",".join(part if isinstance(part, str) else msgspec.json.encode(part).decode() for part in parts)
             arguments += ["--set", f"{name}={text}"]
-        return shlex.join(arguments)
+        return quoted(*arguments)
 
 
 class SoakResult(msgspec.Struct, frozen=True):

@@ -7,7 +7,6 @@ lack of progress, or does not reproduce as a trace, a log of the run is saved in
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final
@@ -22,6 +21,7 @@ from consensus_bench.checking.soak.scenarios import Fixed, draw, within_fault_mo
 from consensus_bench.checking.soak.schedules import NotReproduced, schedule_violated
 from consensus_bench.checking.soak.shrink import shrink
 from consensus_bench.checking.soak.slow_seeds import watched
+from consensus_bench.contract.shell import quoted
 from consensus_bench.contract.text import Explained
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 
@@ -74,7 +74,7 @@ def view_command(file: Path) -> str:
 
     It must run where the soak did, because the file may name its protocol by a relative path.
     """
-    return shlex.join(["consensus-bench", "view", str(file)]) if file.suffix in (".toml", ".json") else ""
+    return quoted("consensus-bench", "view", file) if file.suffix in (".toml", ".json") else ""
 
 
 def failure_of(verdict: Verdict, protocol: str, fixed: Fixed, replay: str) -> Failure:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Collection, Iterator, Sequence
 from itertools import permutations
 from multiprocessing import parent_process
@@ -10,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from consensus_bench.contract.shell import quoted
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.topology.matrix import Topology, split_zone
 
@@ -29,7 +29,7 @@ def warn_of_contradictions(topology: Topology, replicas: Sequence[str], client_s
     found = list(dict.fromkeys([*_asymmetries(topology, used), *_detours(topology, used)]))
     if len(found) > _MAX_WARNINGS:
         found[_MAX_WARNINGS:] = ["further round trips in use contradict each other"]
-    command = shlex.join(["consensus-bench", "topology", topology.path or topology.name, *topology.table.flags()])
+    command = quoted("consensus-bench", "topology", topology.path or topology.name, *topology.table.flags())
     warnings = [f"topology {topology.name}: {finding}; see `{command}`" for finding in found]
     if parent_process() is None:  # a worker's parent has already logged them
         for warning in warnings:

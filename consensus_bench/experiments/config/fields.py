@@ -7,7 +7,6 @@ such as a file or the flags, their saved form, and ``Config.of`` turns the merge
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from operator import attrgetter
@@ -17,6 +16,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract.errors import ConfigError, did_you_mean, readable_error
+from consensus_bench.contract.shell import quoted
 
 _SHORT_FORMS: Final = {"workload": "preset", "profile": "base"}
 """Tables that may be given as a string: ``workload = "zipf"`` means ``workload = {preset = "zipf"}``."""
@@ -295,7 +295,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
             elif value != getattr(default, each.key, each.default):
                 single += [each.flag, *each.words(value)]
         others = [word for words in special.values() for word in words]
-        return shlex.join(["consensus-bench", command or self.command, *single, *others, *lists])
+        return quoted("consensus-bench", command or self.command, *single, *others, *lists)
 
 
 @cache

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import shlex
 from typing import Any, Final
 
 import msgspec
@@ -11,6 +10,7 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
+from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.contradictions import warn_of_contradictions
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.toml import to_toml
@@ -107,7 +107,7 @@ def _departure(e: Elections, options: dict[str, Any]) -> str:
     if not missing:
         return ""
     runs = f"runs {e.protocol} without {', '.join(missing)}, so these are not its election times"
-    advice = f"`consensus-bench failover --protocols {shlex.quote(e.protocol)}` honours these options"
+    advice = f"`consensus-bench failover --protocols {quoted(e.protocol)}` honours these options"
     return Doubt(f"elections {runs}; {advice}", f"The experiment {runs}.")
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import shlex
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Final, Self
 
@@ -11,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import Setting
 from consensus_bench.experiments.config.flag_values import pairs
@@ -101,7 +101,7 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
         for fault in self.faults:
             if not fault.at and not fault.when:
                 lasting = fault_line(replace(fault, at="0 s"))
-                raise ConfigError(f"a fault has no trigger; for the whole run, give --fault {shlex.quote(lasting)}")
+                raise ConfigError(f"a fault has no trigger; for the whole run, give --fault {quoted(lasting)}")
         for name, target in self.slo.items():
             if name not in SLO_MEASURES:
                 raise ConfigError(f"slo: unknown metric '{name}'{did_you_mean(name, SLO_MEASURES)}")

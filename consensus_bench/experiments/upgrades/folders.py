@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-import shlex
 from collections.abc import Mapping
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any, Final
+
+from consensus_bench.contract.shell import quoted
 
 _SAVED_SCENARIOS: Final = ("scenario.toml", ".parts/staging/scenario.toml")
 """The second is all that a killed run leaves."""
@@ -57,10 +58,10 @@ def repeating_command(folder: Path, manifest: Mapping[str, Any]) -> str:
     for saved in (folder / name for name in _SAVED_SCENARIOS):
         if saved.is_file():
             command = "live" if "live" in manifest else "run"
-            return f"{command} {shlex.quote(str(saved))} {_new_out(folder)}"
+            return f"{command} {quoted(saved)} {_new_out(folder)}"
     return ""
 
 
 def _new_out(folder: Path) -> str:
     named = folder if folder.name not in ("", "..") else folder.resolve()
-    return shlex.join(["--out", f"{named}-{this_release()}"])
+    return quoted("--out", f"{named}-{this_release()}")

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Collection, Sequence
 from typing import Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.shell import quoted
 from consensus_bench.topology.deployment import matching_sites
 from consensus_bench.topology.matrix import Topology
 
@@ -30,8 +30,8 @@ def assigned(members: Collection[str], topology: Topology, replicas: Sequence[st
 
 def several_disks(members: Sequence[str], file: str) -> str:
     """The end of an error message that lists ``members`` and says how to choose among them."""
-    for_all = shlex.quote(f"{file}#{members[0]}")
-    for_site = shlex.quote(f"profile.sites.SITE={file}#{members[-1]}")
+    for_all = quoted(f"{file}#{members[0]}")
+    for_site = quoted(f"profile.sites.SITE={file}#{members[-1]}")
     return (
         f"has the different disks of {len(members)} members ({', '.join(members)}); choose one for all replicas with "
         f"--profile {for_all}, and for a site with --set {for_site}"

@@ -8,12 +8,12 @@ import re
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.shell import quoted
 from consensus_bench.inputs.disks.time_series import UNTIMED, TimeSeries, in_seconds
 
-WEEK_QUERY: Final = (
-    "curl -fsS http://localhost:9090/api/v1/query -o week.json --data-urlencode "
-    "'query={__name__=~\"etcd_disk_wal_(fsync|write)_duration_seconds_(bucket|sum)"
-    '|etcd_server_leader_changes_seen_total",job="etcd"}[7d:10m]\''
+WEEK_QUERY: Final = "curl -fsS http://localhost:9090/api/v1/query -o week.json --data-urlencode " + quoted(
+    'query={__name__=~"etcd_disk_wal_(fsync|write)_duration_seconds_(bucket|sum)'
+    '|etcd_server_leader_changes_seen_total",job="etcd"}[7d:10m]'
 )
 """Fetches the raw counters from which ``plan`` chooses etcd's timeout."""
 _KEYS: Final = ('"metric"', '"resultType"', '"errorType"')

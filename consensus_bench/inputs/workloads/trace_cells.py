@@ -10,6 +10,7 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final
 
+from consensus_bench.contract.shell import quoted
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_SIZE
 from consensus_bench.tabular.numbers import is_missing, is_number, rounding_error, split_number
@@ -196,7 +197,7 @@ class TimeParser:
                 ) from None
             raise ValueError(
                 f"time {cell!r} is invalid or out of range; use ISO 8601 (2025-01-31T12:00:00.250Z) or numbers, or "
-                "describe it as in --set 'workload.time_format=%d/%m/%Y %H:%M:%S'"
+                f"describe it as in --set {quoted('workload.time_format=%d/%m/%Y %H:%M:%S')}"
             ) from None
         self.form = self.form or form
         if form != self.form:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.shell import quoted
 from consensus_bench.tabular import Row
 from consensus_bench.tabular.numbers import is_number
 from consensus_bench.topology.matrix import BASE_STATISTICS, format_sites, site_key
@@ -88,7 +88,7 @@ class Column(NamedTuple):
     def advice(self, where: str) -> str:
         """Say how to select one value. It is named only if its name shows that it holds round trips."""
         value = self.round_trip()
-        choice = shlex.quote(",".join(filter(None, (where, f"{self.title}={value or 'VALUE'}"))))
+        choice = quoted(",".join(filter(None, (where, f"{self.title}={value or 'VALUE'}"))))
         keep = "keep one value, as" if value else "keep the value that holds your round trips, if one does,"
         return f"the column '{self.title}' ({format_sites(self.values, 10)}): {keep} with --table-where {choice}"
 

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.files import read_text
+from consensus_bench.contract.shell import quoted
 from consensus_bench.verification.linearizability import MODELS, Model, Operation
 from consensus_bench.verification.parsing.edn import EdnError, read
 from consensus_bench.verification.parsing.etcd import is_etcd, parse_etcd
@@ -102,6 +103,7 @@ def read_value(text: str) -> Hashable:
     except EdnError as error:
         raise ConfigError(f"--initial {text!r}: {error}") from None
     if len(values) != 1:
-        raise ConfigError(f"--initial {text!r}: expected one value, such as nil, 0 or '\"text\"'")
+        example = quoted('"text"')
+        raise ConfigError(f"--initial {text!r}: expected one value, such as nil, 0 or {example}")
     value: Hashable = values[0]
     return value

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 from html import escape
+from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.upgrades.folders import this_release
 
 _PROJECT: Final = "consensus_bench"
@@ -37,8 +38,8 @@ class Origin(msgspec.Struct, frozen=True):
     """The release that made the results, unless it is the one that writes the page."""
 
     @staticmethod
-    def of_command(*arguments: str, label: str = "To repeat") -> Origin:
-        return Origin(shlex.join(["consensus-bench", *arguments]), label)
+    def of_command(*arguments: str | Path, label: str = "To repeat") -> Origin:
+        return Origin(quoted("consensus-bench", *arguments), label)
 
     @staticmethod
     def of_function(name: str) -> Origin:
