@@ -114,7 +114,7 @@ def test_every_changed_default_is_migrated(release):
             assert {option: (current | migrated)[option] for option in former} == former
     former, current = SNAPSHOTS[release]["scenario"], defaults(consensus_bench.Scenario)
     former = former | {"workload": {"preloaded": False, **former["workload"]}}  # early releases had no load phase
-    versions = {"0.11.0": 10, "0.12.0": 11, "0.13.0": 12, "0.14.0": 13, "0.15.0": 14}
+    versions = {"0.11.0": 10, "0.12.0": 11, "0.13.0": 12, "0.14.0": 13, "0.15.0": 14, "0.16.0": 14}
     upgraded = make_scenario({"version": versions.get(release, 9)})
     current |= {"topology": upgraded.topology, "workload": msgspec.to_builtins(upgraded.workload)}
     current["method"] = upgraded.method
