@@ -13,6 +13,7 @@ from typing import TypeVar
 
 import consensus_bench
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.files import forward_slashes
 from consensus_bench.contract.registry import protocol_names
 from consensus_bench.experiments.runs.in_memory import held_in
 from consensus_bench.experiments.runs.patches import refuse_lost_patches
@@ -54,7 +55,7 @@ def spec_to_check(protocol: object, *, has_workers: bool = False) -> str:
             f"{protocol.__name__} cannot be rebuilt from its source, which the compiled engine needs for this call; "
             "define it in a file, or start Python with CONSENSUS_BENCH_PURE=1"
         )
-    spec = spec_of(protocol)
+    spec = forward_slashes(spec_of(protocol))
     if isinstance(protocol, type) or spec in protocol_names():
         refuse_lost_patches([spec], has_workers=has_workers and not held_in(spec))
     return spec

@@ -187,7 +187,7 @@ def _single_scene(
     from consensus_bench.checking.report.trace_views import lesson_scene, network_scene
 
     is_file = isinstance(source, str | Path) and Path(source).exists()
-    is_protocol = source in protocol_names() or ":" in str(source) or is_hosted(str(source))
+    is_protocol = source in protocol_names() or ":" in Path(str(source)).name or is_hosted(str(source))
     is_attack = isinstance(source, str) and source in ATTACKS and not is_file
     if isinstance(source, str | Path) and not (is_file or is_protocol or is_attack):
         raise ConfigError(f"{source}: there is no such trace, run folder, protocol or attack")

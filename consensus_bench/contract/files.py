@@ -3,11 +3,17 @@
 from __future__ import annotations
 
 import gzip
+import sys
 import zlib
 from codecs import BOM_UTF16_BE, BOM_UTF16_LE
 from pathlib import Path
 
 from consensus_bench.contract.errors import ConfigError
+
+
+def forward_slashes(path: str) -> str:
+    """Write ``path`` with the separator that all systems read. Outside Windows, a backslash is part of a name."""
+    return path.replace("\\", "/") if sys.platform == "win32" else path
 
 
 def path_exists(path: Path) -> bool:

@@ -18,6 +18,7 @@ import msgspec
 from consensus_bench.compat.overrides import warn_of_unused_overrides
 from consensus_bench.contract import user_code
 from consensus_bench.contract.errors import ConfigError, did_you_mean
+from consensus_bench.contract.files import forward_slashes
 from consensus_bench.contract.quorums import replicas_in as replicas_in
 from consensus_bench.contract.replica import Cluster, Options, Replica
 from consensus_bench.contract.replies import refuse_counted_replies
@@ -138,7 +139,7 @@ def named_in(path: Path, entries: object) -> None:
     """
     for entry in entries if isinstance(entries, list | tuple | dict) else [entries]:
         if isinstance(entry, str) and (":" in entry or "@" in entry):
-            _unannounced[entry] = path
+            _unannounced[forward_slashes(entry)] = path
 
 
 def user_snapshots(specs: Iterable[str]) -> dict[str, user_code.Snapshot]:
@@ -204,7 +205,7 @@ def _import(spec: str, target: str) -> ModuleType:
 
 def announce_import(target: str) -> None:
     """Print a notice if ``target`` is being imported because a scenario or trace file lists it."""
-    pattern = re.compile(rf"(^|=)\s*{re.escape(target)}:")
+    pattern = re.compile(rf"(^|=)\s*{re.escape(forward_slashes(target))}:")
     files = [_unannounced.pop(entry) for entry in list(_unannounced) if pattern.search(entry)]
     if files:
         shown = target if target.isprintable() else repr(target)

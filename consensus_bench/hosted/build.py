@@ -21,7 +21,7 @@ import msgspec
 from filelock import FileLock, Timeout
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.hosted.process import guarded
+from consensus_bench.hosted.process import guarded, require_posix
 
 SOURCES: Final = Path(__file__).parent / "hosts"
 _SHARED: Final = "common"
@@ -63,6 +63,7 @@ def find_tool(name: str) -> str | None:
 
 def built(recipe: Recipe) -> tuple[Path, str]:
     """Return the host's program and its library's version. Builds the host unless the cache has it."""
+    require_posix()
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache").absolute() / "consensus-bench" / "hosts"
     try:
         folder = cache / f"{recipe.host}-{_digest(recipe)}"

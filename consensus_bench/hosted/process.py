@@ -34,14 +34,19 @@ class HostFailed(Exception):
     """The implementation panicked, or its host exited. Like an exception in a protocol, this fails the run."""
 
 
+def require_posix() -> None:
+    """Raise ``ConfigError`` on a system that cannot run hosts."""
+    if os.name != "posix":
+        raise ConfigError("hosts need Linux, macOS or WSL")
+
+
 @contextmanager
 def guarded(command: Sequence[str], **arguments: Any) -> Iterator[subprocess.Popen[bytes]]:
     """Start ``command``. It is killed with its children when the block ends, or when this process ends in any way.
 
     It shares a process group with a shell that waits for the end of a pipe from this process and then kills the group.
     """
-    if os.name != "posix":
-        raise ConfigError("hosts need Linux, macOS or WSL")
+    require_posix()
     with subprocess.Popen(["/bin/sh", "-c", "read _; kill -s KILL 0"], stdin=subprocess.PIPE, process_group=0) as guard:
         child = subprocess.Popen(command, process_group=guard.pid, **arguments)
         try:

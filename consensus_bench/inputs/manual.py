@@ -7,8 +7,10 @@ import re
 from pathlib import Path
 from typing import Final
 
+from consensus_bench.contract.files import forward_slashes
+
 OUTPUT_SETTINGS: Final = ("out", "trace", "calibrate")
-_EXAMPLE: Final = re.compile(r"(?:^|(?<=[=,:]))(?:\./)?docs/examples/[\w.-]+")
+_EXAMPLE: Final = re.compile(r"(?:^|(?<=[=,:]))(?:\.[/\\])?docs[/\\]examples[/\\][\w.-]+")
 
 
 def manual_root() -> Path:
@@ -21,7 +23,7 @@ def with_installed_examples(argument: str) -> str:
     """Replace each ``docs/examples/FILE`` that the working directory lacks with the path of the manual's file."""
 
     def located(match: re.Match[str]) -> str:
-        installed = manual_root() / match[0]
+        installed = manual_root() / forward_slashes(match[0])
         return str(installed) if os.path.lexists(installed) and not os.path.lexists(match[0]) else match[0]
 
     return _EXAMPLE.sub(located, argument)

@@ -1,12 +1,18 @@
-"""The package imports on a system without Unix's modules, and Git never converts its line endings."""
+"""The package works on a system without Unix's modules, and Git never converts its line endings."""
 
 import ast
 import shutil
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
+import psutil
 import pytest
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config import memory_limit
+from consensus_bench.hosted import build, process
 
 ROOT = Path(__file__).parents[2]
 UNIX_ONLY = {"curses", "fcntl", "grp", "posix", "pty", "pwd", "readline", "resource", "syslog", "termios", "tty"}
@@ -49,3 +55,15 @@ def test_a_checkout_on_windows_has_the_stored_bytes():
 
     for name in ("results/reference/report.md", "consensus_bench/__init__.py", "topologies/aws-2025.csv", "Makefile"):
         assert git("--filters", f"HEAD:{name}") == git("blob", f"HEAD:{name}")
+
+
+def test_windows_has_the_machines_memory(monkeypatch):
+    monkeypatch.setattr(memory_limit, "sys", SimpleNamespace(platform="win32"))
+    monkeypatch.setattr(psutil, "virtual_memory", lambda: SimpleNamespace(total=8e9))
+    assert memory_limit.memory_limit() == 8e9
+
+
+def test_a_library_is_refused_before_it_is_built(monkeypatch):
+    monkeypatch.setattr(process, "os", SimpleNamespace(name="nt"))
+    with pytest.raises(ConfigError, match="WSL"):
+        build.built(build.Recipe("etcd-raft", "go.etcd.io/raft/v3"))

@@ -429,4 +429,4 @@ def _spec(protocol: type[Replica]) -> str:
     path = Path(source)
     if path.is_relative_to(Path.cwd()):
         path = path.relative_to(Path.cwd())
-    return f"{path}:{protocol.__name__}"
+    return f"{path.as_posix()}:{protocol.__name__}"

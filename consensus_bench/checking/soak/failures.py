@@ -152,7 +152,7 @@ def _minimize_scenario(failure: Failure, scenario: Scenario, folder: Path) -> Fa
     text = f"# {violation}\n# Shrunk from `{failure.replay}`; reproduce with: consensus-bench soak FILE\n"
     # The name selects the additional checks of a liveness scenario.
     file.write_text(text + scenario_toml({"name": small.name, **small.identity()}), encoding="utf-8")
-    return msgspec.structs.replace(failure, file=str(file.relative_to(folder)), faults=len(small.faults))
+    return msgspec.structs.replace(failure, file=file.relative_to(folder).as_posix(), faults=len(small.faults))
 
 
 def _minimize_schedule(failure: Failure, scenario: Scenario, fixed: Fixed, folder: Path) -> Failure:
@@ -162,7 +162,7 @@ def _minimize_schedule(failure: Failure, scenario: Scenario, fixed: Fixed, folde
         return msgspec.structs.replace(failure, reproducible=False)
     found = execution_of(violated)
     file = folder / FAILURES / f"seed-{failure.seed}{'.txt' if found is None else '.json'}"
-    kept = msgspec.structs.replace(failure, file=str(file.relative_to(folder)))
+    kept = msgspec.structs.replace(failure, file=file.relative_to(folder).as_posix())
     if found is None:
         lines = violated.transcript()
         if len(lines) > FIRST_LINES + LAST_LINES:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import math
-import os
 import sys
 from contextlib import suppress
 from pathlib import Path
@@ -60,12 +58,14 @@ def _run_sizes(scenario: Scenario, geography: Geography) -> dict[str, tuple[int,
 
 
 def memory_limit() -> float:
-    """The minimum of physical memory, ``ulimit -v`` and the container's limit, in bytes. Infinite on Windows."""
-    limits = [math.inf]
+    """The minimum of physical memory, ``ulimit -v`` and the container's limit, in bytes."""
+    import psutil
+
+    limits: list[float] = [psutil.virtual_memory().total]
     if sys.platform != "win32":
         import resource
 
-        limits += [os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"), resource.getrlimit(resource.RLIMIT_AS)[0]]
+        limits.append(resource.getrlimit(resource.RLIMIT_AS)[0])
         with suppress(OSError, ValueError):  # no container, or "max"
             limits.append(int(Path("/sys/fs/cgroup/memory.max").read_bytes()))
     return min(limit for limit in limits if limit > 0)

@@ -5,16 +5,25 @@ from __future__ import annotations
 import os
 import pickle
 import signal
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import msgspec
 import pytest
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs import checkpoints as module
-from consensus_bench.experiments.runs.checkpoints import Checkpoints, acquire_lock, new_folder, unfinished
+from consensus_bench.experiments.runs.checkpoints import (
+    Checkpoints,
+    acquire_lock,
+    is_unlocked,
+    locked,
+    new_folder,
+    unfinished,
+)
 from consensus_bench.experiments.runs.pool import _sigint_deferred
 
 SCENARIO: dict[str, Any] = {"name": "x"}
@@ -60,6 +69,18 @@ def test_only_shards_share_the_lock(tmp_path: Path) -> None:
     os.close(lock)
 
 
+@pytest.mark.parametrize(("first", "second"), [(False, False), (False, True), (True, False)])
+def test_without_flock_only_shards_share_a_folder(tmp_path, monkeypatch, first, second):
+    monkeypatch.setitem(sys.modules, "fcntl", None)
+    monkeypatch.setattr(module.tempfile, "tempdir", str(tmp_path))
+    folder = tmp_path / "run"
+    with locked(folder, shared=first), pytest.raises(ConfigError, match="locked"), locked(folder, shared=second):
+        pass
+    with locked(folder, shared=True), locked(folder, shared=True):
+        assert not is_unlocked(folder)
+    assert is_unlocked(folder)
+
+
 def test_an_error_releases_the_folder(tmp_path: Path) -> None:
     with pytest.raises(KeyboardInterrupt), parts_in(tmp_path / "run"):
         raise KeyboardInterrupt
@@ -95,6 +116,14 @@ def test_a_folder_with_another_report_is_rejected(tmp_path: Path) -> None:
 def test_an_unwritable_path_is_rejected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "file").touch()
     monkeypatch.setattr(module, "RUNS", tmp_path / "file" / "runs")
+    with pytest.raises(ConfigError, match="cannot be written"):
+        new_folder("x")
+
+
+def test_a_parent_that_is_in_the_way_ends_the_search_for_a_name(tmp_path, monkeypatch):
+    """Windows reports a file in place of a parent as ``FileExistsError``, which no other name can avoid."""
+    monkeypatch.setattr(module, "RUNS", tmp_path)
+    monkeypatch.setattr(Path, "mkdir", Mock(side_effect=[FileExistsError(), None]))
     with pytest.raises(ConfigError, match="cannot be written"):
         new_folder("x")
 
