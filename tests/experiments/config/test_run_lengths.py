@@ -319,3 +319,24 @@ def test_a_comparison_of_version_11_keeps_its_length_under_other_settings(saved,
     file = tmp_path / "scenario.toml"
     file.write_text(f"version = 11\nworkload.rate = 2\n{saved}")
     assert settings(file=file, size=100).duration == 16
+
+
+LEASES = {"sites": ["Paris", "London", "Montreal"], "workload": "ycsb-b", "read_by": "best"}
+
+
+def test_lease_reads_shorten_a_run_but_leave_the_farthest_site_the_writes_for_a_p99():
+    scenario = read_scenario(None).settings(Scenario, LEASES)
+    measured_s = scenario.duration - scenario.warmup
+    writes = 3 * 10 * 0.05 * measured_s / 0.080  # three seeds of ten clients, 80 ms from the leader
+    assert 110 < writes < 130
+
+
+@pytest.mark.parametrize("change", [{"duration": 16}, {"rate": 500}, {"read_by": "log"}, {"think_ms": 10}])
+def test_a_run_that_lease_reads_cannot_flood_or_that_has_a_duration_keeps_its_length(change):
+    assert read_scenario(None).settings(Scenario, LEASES | change).duration == 16
+
+
+def test_leases_without_reads_change_no_length():
+    writes = {"sites": LEASES["sites"], "clients": 200}
+    with_leases, without = (read_scenario(None).settings(Scenario, writes | each) for each in ({"read_by": "best"}, {}))
+    assert lengths(with_leases) == lengths(without)
