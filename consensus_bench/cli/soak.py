@@ -110,7 +110,7 @@ def _run(protocol: str, flags: dict[str, Any], hides_progress: bool) -> SoakResu
 
 def _print_summary(result: SoakResult, as_json: bool, quiet: bool) -> None:
     from consensus_bench.checking.soak.campaign import summary_sentence
-    from consensus_bench.checking.soak.tables import statistic_label, untested
+    from consensus_bench.checking.soak.tables import statistic_label, untested_in_brief
 
     if as_json:
         data = {
@@ -127,7 +127,7 @@ def _print_summary(result: SoakResult, as_json: bool, quiet: bool) -> None:
         width = max(len(statistic_label(name)) for name in SHOWN)
         for name in SHOWN:
             click.echo(f"{statistic_label(name):<{width}}{result.summary.get(name, 0):>14,}")
-        for line in untested(result.summary):
+        for line in untested_in_brief(result.summary):
             click.echo(line)
         click.echo(f"{result.folder / 'summary.md'}{CACHED if result.reused else ''}")
 

@@ -198,9 +198,18 @@ def _import(spec: str, target: str) -> ModuleType:
         return user_code.load(target)
     except (Exception, SystemExit) as error:
         subject = "the file" if is_file else f"the module {target}"
+        remedy = _search_path_remedy(Path(target).parent, error)
         raise ConfigError(
-            f"protocol '{spec}': {subject} cannot be imported: {type(error).__name__}: {error}"
+            f"protocol '{spec}': {subject} cannot be imported: {type(error).__name__}: {error}{remedy}"
         ) from error
+
+
+def _search_path_remedy(folder: Path, error: BaseException) -> str:
+    """Say how to import a missing module or package that is in ``folder``."""
+    if not isinstance(error, ModuleNotFoundError):
+        return ""
+    is_beside = (folder / f"{error.name}.py").is_file() or any((folder / str(error.name)).glob("*.py"))
+    return f"; add its folder to PYTHONPATH: {folder.absolute()}" if is_beside else ""
 
 
 def announce_import(target: str) -> None:

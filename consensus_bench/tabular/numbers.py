@@ -54,6 +54,10 @@ def decimal_mark(numbers: Mapping[str, str], delimiter: str, largest: float, rem
     Raises ``ConfigError`` if every number with an unconventional mark can be read that way without exceeding
     ``largest``, or if both marks occur. ``remedy`` is appended to the message.
     """
+    for number, place in numbers.items():
+        if "." in number and "," in number:
+            raise ConfigError(f"{place}: '{number}' has a thousands separator: save the numbers without one{remedy}")
+
     numbers_by_mark = {mark: [number for number in numbers if mark in number] for mark in ".,"}
     if numbers_by_mark["."] and numbers_by_mark[","]:
         number = numbers_by_mark[","][0]

@@ -43,3 +43,21 @@ def test_the_times_of_elections_have_no_weighted_counterpart_and_stay():
 def test_no_advice_refers_to_a_row_that_is_not_printed():
     for measure, is_advised in (("commit_p99_ms", False), ("execute_p99_ms", True)):
         assert ("--runs" in " ".join(changed_by(1.2, [measure], significant=False).section().text)) == is_advised
+
+
+@pytest.mark.parametrize(
+    ("ratio", "expected"), [(Interval(1.593, 1.09, 3.0), [59.3, 9, 200]), (Interval(1.5, 1.4, 1.6), [50, 10])]
+)
+def test_an_uneven_interval_has_both_its_ends(ratio, expected):
+    change = Change({"protocol": "raft"}, "execute_p99_ms", 100, 100 * ratio.mean, ratio, True)
+    [table] = DiffResult([change], {}, threshold=5).section().tables
+    assert numbers(table.rows[0][-2]) == expected
+
+
+@pytest.mark.parametrize(
+    ("factor", "measures", "word", "status"),
+    [(1.2, MAIN, "failed", 1), (1, MAIN, "passed", 0), (1, [], "inconclusive", 3)],
+)
+def test_the_last_line_agrees_with_the_exit_status(factor, measures, word, status):
+    result = changed_by(factor, measures)
+    assert (repr(result).partition(";")[0], result.exit_status) == (word, status)

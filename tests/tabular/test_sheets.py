@@ -7,6 +7,7 @@ import pytest
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.tabular import parquet, parse_sheets
+from consensus_bench.tabular.numbers import decimal_mark
 
 RECORD = '{"a": 1, "b": "x"}\n'
 
@@ -55,3 +56,10 @@ def test_delimited_text_is_parsed_row_by_row() -> None:
     assert [next(found.rows).cells for _ in range(2)] == [("op", "key"), ("get", "a")]
     with pytest.raises(ConfigError, match=r"trace\.csv:3"):
         next(found.rows)
+
+
+@pytest.mark.parametrize("number", ["18,250.5", "18.250,5"])
+def test_a_number_with_both_marks_is_quoted_once_with_its_own_line(number):
+    with pytest.raises(ConfigError, match=r"^lab\.csv:3: .*thousands separator") as error:
+        decimal_mark({"1,5": "lab.csv:2", number: "lab.csv:3"}, ",", 1e6)
+    assert str(error.value).count(number) == 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
@@ -62,6 +63,15 @@ def untested(summary: Mapping[str, Any]) -> list[str]:
         *(f"not checked: {invariant}: {' '.join(reason.split())}" for invariant, reason in exempt.items()),
         *(f"not checked: {reason}: {', '.join(names)}" for reason, names in summary.get("not_checked", {}).items()),
     ]
+
+
+def untested_in_brief(summary: Mapping[str, Any]) -> list[str]:
+    """Return the protocol's own exemptions, the gap that matters most, and how many more ``untested`` has."""
+    foremost = dict(islice(summary.get("not_checked", {}).items(), 1))
+    lines = untested({"exempt_from": summary.get("exempt_from", {}), "not_checked": foremost})
+    if omitted := len(untested(summary)) - len(lines):
+        lines.append(f'other gaps in this test: {omitted}, under "Not tested" in the summary file')
+    return lines
 
 
 def write_summary(

@@ -54,6 +54,21 @@ def repeats_first(study: StudyValues, measure: Measure) -> bool:
     return all(math.isclose(value, shown.get(key, math.nan), abs_tol=tolerance) for key, value in own.items())
 
 
+def changing_measure(study: StudyValues) -> Measure | None:
+    """If the first metric's charts are flat, return the next metric with a best value whose charts are not."""
+    if not study.rankings or _changes(study, study.measures[0]):
+        return None
+    rated = (each for each in study.measures if each.best and each.column in study.results)
+    return next((each for each in rated if _changes(study, each)), None)
+
+
+def _changes(study: StudyValues, measure: Measure) -> bool:
+    """Whether the varied settings visibly change the value of some protocol."""
+    values = study.by_combination(measure).dropna()
+    tolerance = _ALIKE * max(filter(math.isfinite, values), default=0)
+    return any(own.max() > own.min() + tolerance for _, own in values.groupby(level="protocol"))
+
+
 def charts_of(study: StudyValues, measure: Measure) -> Iterator[tuple[Figure, str]]:
     """Yield the figure and the caption of each of the ``separate_charts``."""
     for draw, caption in separate_charts(study, measure):

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.files import read_text
+from consensus_bench.contract.documents import read_document
 from consensus_bench.contract.shell import quoted
 from consensus_bench.verification.linearizability import MODELS, Model, Operation
 from consensus_bench.verification.parsing.edn import EdnError, read
@@ -23,6 +23,8 @@ from consensus_bench.verification.parsing.recorded import Recorded, Source
 from consensus_bench.verification.parsing.records import json_records, parse_records
 from consensus_bench.verification.parsing.tables import csv_records
 
+_MAX_BYTES: Final = 1_000_000_000
+"""About eight million operations in EDN. Checking takes five times a file's size in memory, or more."""
 _ETCD_CLIENTS: Final = "client-*/operations.json"
 _EXPECTED: Final = "a history in EDN, JSON or CSV, a Jepsen log, or the folder of an etcd robustness report"
 
@@ -57,7 +59,8 @@ def _source(path: Path) -> Source:
     if path.absolute().match(_ETCD_CLIENTS) and len(list(report.glob(_ETCD_CLIENTS))) > 1:
         raise ConfigError(f"{path}: covers only one of several clients: pass the folder {report}")
     files = sorted(path.glob(_ETCD_CLIENTS)) or [path]
-    texts = [read_text(file, _EXPECTED).replace("\u00a0", " ") for file in files]  # no-break spaces from web pages
+    documents = (read_document(file, _EXPECTED, _MAX_BYTES) for file in files)
+    texts = [text.replace("\u00a0", " ") for text in documents]  # no-break spaces from web pages
     starts = accumulate((len(text) + 1 for text in texts), initial=0)
     return Source(str(path), "\n".join(texts), list(zip(starts, map(str, files), strict=False)))
 

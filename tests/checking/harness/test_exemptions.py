@@ -6,10 +6,11 @@ from typing import Any
 
 import pytest
 from checking_helpers import ROOT
+from text_checks import numbers
 
 from consensus_bench.checking.harness.events import Event
 from consensus_bench.checking.harness.execution import Execution
-from consensus_bench.checking.soak.tables import untested
+from consensus_bench.checking.soak.tables import untested, untested_in_brief
 from consensus_bench.contract import Cluster, Command, Options
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.contract.replica import INVARIANTS
@@ -64,3 +65,15 @@ def test_the_summary_lists_exemptions_with_their_reasons() -> None:
 def test_every_invariant_is_documented() -> None:
     page = (ROOT / "docs" / "soak.md").read_text(encoding="utf-8")
     assert [name for name in INVARIANTS if f"`{name}`" not in page] == []
+
+
+def test_the_screen_has_the_exemptions_and_the_first_gap_and_counts_the_rest():
+    summary = {
+        "never_reached": {"partition": ["route=leader"], "swizzle": ["route=direct"]},
+        "exempt_from": {"votes": "there are no ballots"},
+        "not_checked": {"unsupported": ["membership change"], "not drawn": ["window"]},
+    }
+    *shown, count = untested_in_brief(summary)
+    assert shown == untested(summary)[2:4]
+    assert numbers(count) == [3]
+    assert untested_in_brief({}) == []

@@ -211,9 +211,6 @@ def assert_same_cells(row, command):
         if name in row:
             printed = " ".join(each[column] for each in command.table.rows)
             assert numbers(row[name].partition("(")[0]) <= numbers(printed)
-            at_fault_site = [each[column] for each in command.table.rows if "fault's site, median" in each[0]]
-            if at_fault_site and "writes" not in command.table.columns[0]:
-                assert f"({at_fault_site[0]}" in row[name]
 
 
 def assert_same_notes(study, number, command):

@@ -26,4 +26,5 @@ def test_each_combination_has_the_latencies_of_failover(fault, reads, tmp_path, 
     even, uneven = study.scores[columns].to_numpy()
     assert uneven == pytest.approx(alone.scores[columns].to_numpy()[0], rel=1e-4)
     assert even != pytest.approx(uneven, rel=0.01)
-    assert f"{uneven[-2]:.0f} ms → {uneven[-1]:.0f} ms" in " ".join(study.run.brief().table.rows[1])
+    details = [study.run.table(study.run.scored[name]).rows[1][-1] for name in columns]
+    assert details == [f"{ms:.1f}" for ms in uneven]

@@ -5,8 +5,11 @@ import re
 from types import SimpleNamespace
 
 import numpy as np
+import pandas as pd
 import pytest
+from text_checks import numbers
 
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.answer import ONE_DRAW, ONE_SEED, Answer, one_seed_note
 from consensus_bench.report.answers.downtime import downtime_clauses, downtime_verdict, timeout_clauses, timeout_part
 from consensus_bench.report.answers.latency import (
@@ -15,7 +18,7 @@ from consensus_bench.report.answers.latency import (
     longest_outage,
     price_of_availability,
 )
-from consensus_bench.report.answers.real_code import failover_caveats, latency_caveats
+from consensus_bench.report.answers.real_code import failover_caveats, imdea_caveats, latency_caveats
 from consensus_bench.report.answers.throughput import (
     batching_condition,
     lone_leader_verdict,
@@ -23,6 +26,7 @@ from consensus_bench.report.answers.throughput import (
     target_verdict,
 )
 from consensus_bench.report.common.notes import Note
+from consensus_bench.report.common.outcomes.capacities import capacities, with_assumed_cost
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency, ties_only_by_outage
@@ -162,11 +166,14 @@ def throughput(*values, others=()):
         (throughput(100, 100, others=[(20, 10)]), "No clear winner: the order depends on the options."),
         (throughput(102, 100, others=[(10, 10)]), "a and b tie at 100/s to 102/s with the best options."),
         (throughput(100, 100), "a and b tie at 100/s."),
-        (throughput((170, 120, 240), 140), "No clear winner: a reaches 120/s to 240/s, and b 140/s."),
-        (throughput(140, 141, (170, 120, 240)), "No clear winner: c reaches 120/s to 240/s, and the others 140/s to"),
-        (throughput(200, (150, 100, 230)), "No clear winner: b reaches 100/s to 230/s, and a 200/s."),
-        (throughput((170, 142, 240), 140), "No clear winner: a reaches 142/s to 240/s, and b 140/s; the lead is"),
-        (throughput((159, 130, 190), (120, 99, 135)), "No clear winner: a reaches 130/s to 190/s, and b 99/s to 135"),
+        (throughput((170, 120, 240), 140), "No clear winner: a reaches 170/s (120/s to 240/s), and b 140/s;"),
+        (throughput(140, 141, (170, 120, 240)), "No clear winner: c reaches 170/s (120/s to 240/s), and the others"),
+        (throughput(200, (150, 100, 230)), "No clear winner: b reaches 150/s (100/s to 230/s), and a 200/s;"),
+        (throughput((170, 142, 240), 140), "No clear winner: a reaches 170/s (142/s to 240/s), and b 140/s;"),
+        (
+            throughput((159, 130, 190), (120, 99, 135)),
+            "No clear winner: a reaches 159/s (130/s to 190/s), and b 120/s (99/s to 135/s);",
+        ),
         (throughput((100, 100, INF), 140), "No clear winner: no load saturated a."),
         (throughput(100), "a's maximum throughput is 100/s."),
         (throughput((100, 100, INF)), "a's highest load served is 100/s."),
@@ -357,3 +364,28 @@ def test_the_price_of_availability_names_all_that_tie(b, c, price):
     values = {"mean": {"a": 100, "b": b, "c": c, "d": 95}}
     decision = Decision(kind="win", tiers=(("a",), (*"bcd",)), values=values)
     assert price_of_availability(decision) == (f"But {price} % lower.",)
+
+
+@pytest.mark.parametrize(("low_ops", "is_assumed"), [([120, 180], True), ([140, 200], False)])
+def test_a_range_is_put_down_to_the_cpu_cost_only_if_a_single_seed_has_one(low_ops, is_assumed):
+    searches = pd.DataFrame({"protocol": ["a", "a", "b"], "max_throughput_ops": [140, 200, 150]})
+    searches = searches.assign(low_ops=[*low_ops, 150], high_ops=searches["max_throughput_ops"])
+    decision = decide_throughput(capacities(searches, ["a", "b"]))
+    text = maximum_verdict(decision, assumed_cost=with_assumed_cost(searches))
+    assert sorted(numbers(text)) == [low_ops[0], 150, 170, 200]
+    assert ("CPU cost" in text) == is_assumed
+
+
+@pytest.mark.parametrize(
+    ("entry", "label", "downtime_ms", "expected"),
+    [
+        ("epaxos-imdea", "epaxos-imdea", 1900, [10]),
+        ("theirs=epaxos-imdea", "theirs", 1900, [10]),
+        ("epaxos-imdea", "epaxos-imdea", 0, []),
+        ("epaxos", "epaxos", 1900, []),
+    ],
+)
+def test_a_downtime_of_the_imdea_preset_comes_with_that_of_its_code(entry, label, downtime_ms, expected):
+    manifest = Manifest.of({"scenario": {"protocols": ["raft", entry]}})
+    decision = Decision(kind="tie", values={"median": {"raft": 1900, label: downtime_ms}})
+    assert numbers(" ".join(imdea_caveats(manifest, decision))) == expected

@@ -80,7 +80,7 @@ def test_crashed_clients_have_no_downtime_and_faults_keep_their_name(tmp_path, m
     study = simulated(tmp_path, kind="failover", rate=6, vary={"faults": ["crash-site:leader", "crash:leader"]})
     assert not study.results["given_up"].any()
     assert study.downtimes()["fault_site_ms"].isna().tolist() == [True, False]
-    assert ["(n/a," in cell for _, cell in study.brief().table.rows] == [True, False]
+    assert not any("(" in cell for _, cell in study.brief().table.rows)
 
     names = ["crash-site:leader", "crash-leader"]
     assert [each["where"]["fault"] for each in study.winners] == study.scores.reset_index()["fault"].tolist() == names

@@ -160,3 +160,11 @@ def test_truncated_file_causes_no_false_violation(tmp_path: Path, form: str) -> 
 def test_every_encoding_gives_the_same_verdict(tmp_path: Path, encoding: str) -> None:
     for events, expected in ((LINEARIZABLE, 0), (VIOLATING, 1)):
         assert status(tmp_path, ENCODINGS[encoding](FORMS["history.txt"](events))) == expected
+
+
+def test_a_history_beyond_the_limit_is_refused_unread(tmp_path: Path) -> None:
+    path = tmp_path / "history.edn"
+    with path.open("wb") as file:
+        file.truncate(1_000_000_001)  # sparse
+    with pytest.raises(ConfigError, match="1000 MB"):
+        read_history(path)

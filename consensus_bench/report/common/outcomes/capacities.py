@@ -55,6 +55,11 @@ def _highest(variants: Collection[list[Capacity]], is_rough: bool, successors: C
     )
 
 
+def with_assumed_cost(searches: Frame) -> set[str]:
+    """Return the protocols that would sustain less with a higher CPU cost per dependency. Not for latency targets."""
+    return {row["protocol"] for row in records(searches) if _of_seed(row).low < row["max_throughput_ops"]}
+
+
 def unlike(protocols: Collection[str], stale: Collection[str], libraries: Collection[str] = ()) -> dict[str, Reason]:
     """Return the protocols that have stale reads or are libraries, unless that holds for all."""
     groups: dict[Reason, Collection[str]] = {"library": libraries, "stale reads": stale}

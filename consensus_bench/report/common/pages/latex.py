@@ -63,6 +63,7 @@ class WithMath(str):
 
 def escaped(text: str, keep_math: bool = False) -> str:
     """Escape ``text`` for LaTeX, with ``keep_math`` only outside pairs of dollar signs."""
+    text = re.sub(r'"([^"]*)"', r"“\1”", text)  # LaTeX prints " as a closing mark
     parts = text.split("$")
     if len(parts) % 2 == 0 or not keep_math:
         parts = [text]
