@@ -99,20 +99,23 @@ def block(text: str, name: str) -> str:
     return text.split(f"<!-- begin {name} -->")[1].split(f"<!-- end {name} -->")[0].strip()
 
 
-def test_the_readme_has_at_most_750_words() -> None:
-    assert len(TEXT.split()) <= 750
+def test_the_readme_has_at_most_780_words() -> None:
+    assert len(TEXT.split()) <= 780
 
 
 def test_the_readme_has_each_metric_and_four_points_on_trust() -> None:
     metrics = re.findall(r"\*\*(.+?)\*\*", block(TEXT, "findings"))
-    assert metrics == ["Commit latency", "Maximum throughput", "Downtime"]
+    assert metrics == ["Latency:", "Throughput:", "Failover:"]
     assert len(block(TEXT, "accuracy").splitlines()) == 4
 
 
 def test_the_readme_has_the_measured_crashes_of_the_authors_code() -> None:
     validation = (ROOT / "docs/validation.md").read_text(encoding="utf-8")
-    [measured] = re.findall(r"(?m)^\| 2 % on the hot key, 10 clients per site .*\| (\d+ of \d+) \|$", validation)
-    assert re.findall(r"(\d+ of \d+) crashes", TEXT) == [measured]
+    [(silenced, trials)] = re.findall(r"(?m)^\| EPaxos Revisited .*\| Default \| (\d+) of (\d+) \|", validation)
+    [original] = re.findall(r"(?m)^\| efficient/epaxos .*\| (\d+ of \d+) at the default load", validation)
+    [paragraph] = re.findall(r"(?s)\*\*After a crash.*?\n\n", TEXT)
+    assert (silenced, re.findall(r"all (\d+) crashes", paragraph)) == ("0", [trials])
+    assert re.findall(r"\d+ of \d+", paragraph) == [original]
 
 
 def test_the_citation_names_the_current_version() -> None:

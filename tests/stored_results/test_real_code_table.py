@@ -1,4 +1,4 @@
-"""The README's table of the models of real code says only what all its seeds support."""
+"""The manual's table of the models of real code says only what all its seeds support."""
 
 import re
 

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from io import StringIO
 
-import pandas as pd
 from rich.console import Console
 
 from consensus_bench.report import load, print_summary
-from tools.results import real_code
 from tools.results.accuracy import table_by_system
 from tools.results.findings import further_findings, main_findings
 from tools.results.pages import RESULTS, ROOT, replace_block
@@ -25,9 +23,8 @@ def _scorecard() -> str:
 def blocks() -> dict[str, dict[str, str]]:
     """Return the generated texts, by the path of their page and the name of their block."""
     run = load(RESULTS / "reference")
-    models = real_code.real_code_table(pd.read_csv(real_code.FILE))
     return {
-        "README.md": {"findings": f"{main_findings(run)}\n\n{models}", "accuracy": trust_summary()},
+        "README.md": {"findings": main_findings(run), "accuracy": trust_summary()},
         "docs/tutorial.md": {"scorecard": _scorecard()},
         "docs/findings.md": {"findings": further_findings(run)},
         "docs/validation.md": {"trust": trust_section(), "accuracy": table_by_system()},

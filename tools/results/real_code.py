@@ -1,4 +1,4 @@
-"""Generate results/real-code: the response time of two models of real code, for the README.
+"""Generate results/real-code: the response time of two models of real code, for docs/leaderless.md.
 
 These are the runs behind three rows of ``consensus-bench compare --protocols raft-etcd,epaxos-imdea --runs 9``.
 """
@@ -78,7 +78,7 @@ def no_lead_under_load(runs: pd.DataFrame) -> str:
     ms = loaded.groupby("protocol")["sites_mean_ms"].mean()
     if ms["epaxos-imdea"] < ms["raft-etcd"]:
         raise ValueError("the results do not support: epaxos-imdea has no lead under load")
-    return f"At {loaded['offered_ops'].max():,.0f} ops/s, `epaxos-imdea` has no lead."
+    return f"At {loaded['offered_ops'].max():,.0f} ops/s, our model of IMDEA's EPaxos has no lead."
 
 
 if __name__ == "__main__":

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+import pandas as pd
+
 from consensus_bench.inputs.disks.query_results import WEEK_QUERY
 from consensus_bench.report.common.formatting import seconds
-from tools.results import worked_capacity, worked_leaderless, worked_paxos
+from tools.results import real_code, worked_capacity, worked_leaderless, worked_paxos
 from tools.results.pages import ROOT, replace_block
 from tools.results.worked_commands import EXAMPLES
 from tools.results.worked_text import item, output_blocks, paragraph, require, stored_table, stored_values
@@ -107,12 +109,13 @@ def _leaderless() -> dict[str, str]:
 
 def blocks() -> dict[str, dict[str, str]]:
     """Return the generated texts, by the path of their page and the name of their block."""
+    models = real_code.real_code_table(pd.read_csv(real_code.FILE))
     pages = {
         "kubernetes-etcd": _etcd(),
         "etcd-capacity": worked_capacity.texts(),
         "two-data-centres": _consul(),
         "raft-or-multi-paxos": worked_paxos.texts(),
-        "leaderless": _leaderless() | worked_leaderless.texts(),
+        "leaderless": _leaderless() | worked_leaderless.texts() | {"models": models},
     }
     return {f"docs/{page}.md": output_blocks(page) | texts for page, texts in pages.items()}
 
