@@ -92,7 +92,9 @@ def test_the_readme_has_commands() -> None:
 
 
 def test_the_readme_has_four_entry_points() -> None:
-    assert [line.split()[0] for line in COMMAND.findall(TEXT)] == ["compare", "soak", "plan", "break"]
+    without_make, *entry_points = COMMAND.findall(TEXT)
+    assert without_make == "compare"
+    assert [line.split()[0] for line in entry_points] == ["compare", "soak", "plan", "break"]
 
 
 def block(text: str, name: str) -> str:
