@@ -2,11 +2,13 @@
 
 import shutil
 
+import hypothesis
 import numpy as np
 import pandas as pd
 import pyarrow as pa
 import pytest
 from blank_figures import skip_reports
+from hypothesis import strategies as st
 
 import consensus_bench
 from consensus_bench import ConfigError, load_topology
@@ -81,11 +83,50 @@ def test_sites_name_a_table_that_has_none(rtt):
     [
         (["ams:3", "lon", "nyc"], SITES),
         ("ams*2,lon,ams,nyc", SITES),
+        (["rack:1", "rack:2", "rack:3"], ["rack:1", "rack:2", "rack:3"]),
+        (["a:1", "a:2", "b:1"], ["a:1", "a:2", "b:1"]),
         (["a:2379", "b:2379", "c:2379"], ["a:2379", "b:2379", "c:2379"]),
     ],
 )
 def test_a_count_is_no_part_of_the_name_of_a_row(rtt, sites, names):
     assert [*saved_topology(topology=rtt.to_numpy(), sites=sites).sites] == names
+
+
+@st.composite
+def shuffled_matrices(draw):
+    """A frame whose axes have the same labels, each in its own order and type, and the round trips by name."""
+    names = draw(st.sampled_from([[0, 1, 2], [0, 1, 2, 3], [1, 2, 3], [11, 12, 21, 22], [2, 10, 100], SITES]))
+    types = [str] if names == SITES else [int, str, float]
+    rows, columns = (draw(st.permutations(names)) for _ in range(2))
+    diagonal = draw(st.sampled_from([0, np.nan]))
+    rtt = {(a, b): 40 + 2 ** names.index(a) + 2 ** names.index(b) for a in names for b in names if a != b}
+
+    frame = pd.DataFrame([[rtt.get((a, b), diagonal) for b in columns] for a in rows])
+    frame.index = [*map(draw(st.sampled_from(types)), rows)]
+    frame.columns = [*map(draw(st.sampled_from(types)), columns)]
+    return frame, {(str(a), str(b)): ms for (a, b), ms in rtt.items()}
+
+
+@pytest.mark.slow
+@hypothesis.settings(max_examples=150, derandomize=True, deadline=None)
+@hypothesis.given(shuffled_matrices(), st.data())
+def test_rows_are_matched_to_columns_by_label(matrix, data):
+    frame, rtt = matrix
+    names = sorted({a for a, _ in rtt})
+    sites = data.draw(st.permutations(names))[: data.draw(st.sampled_from([0, 3]))]
+    found = saved_topology(topology=frame, sites=sites)
+    assert {pair: found.rtt(*pair) for pair in rtt} == rtt
+
+
+def test_a_dict_of_dicts_is_read_by_its_numbers():
+    frame = pd.DataFrame({0: {1: 10, 2: 90}, 1: {0: 10, 2: 80}, 2: {0: 90, 1: 80}})
+    for sites, (a, b, c) in [(SITES, SITES), (["2", "0", "1"], "012"), (["1", "2", "3"], "123"), ((), "012")]:
+        found = saved_topology(topology=frame, sites=sites)
+        assert [found.rtt(a, b), found.rtt(a, c), found.rtt(b, c)] == [10, 90, 80]
+
+
+def test_numbers_in_sites_name_the_rows_of_an_array_in_order(rtt):
+    assert saved_topology(topology=rtt.to_numpy(), sites=["2", "0", "1"]).rtt("2", "0") == 8
 
 
 def test_an_oversized_table_is_refused_before_it_is_converted(monkeypatch):
