@@ -4,6 +4,8 @@ import math
 
 import pandas as pd
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
 from consensus_bench.experiments.metrics.weighted import mean_by_share, mean_of_sites
 
@@ -26,6 +28,25 @@ from consensus_bench.experiments.metrics.weighted import mean_by_share, mean_of_
 def test_the_treatments_of_a_missing_site(means, shares, if_missing, stand_ins, expected):
     found = mean_of_sites(means, shares, if_missing=if_missing, stand_ins=stand_ins)
     assert found == pytest.approx(expected, nan_ok=True)
+
+
+@settings(max_examples=25, derandomize=True, deadline=None)
+@given(
+    st.lists(st.sampled_from([10, 200, 30.5, math.nan, math.inf]), min_size=6, max_size=6),
+    st.lists(st.sampled_from([0, 1, 50]), min_size=3, max_size=3),
+)
+def test_the_means_of_a_frame_are_those_of_its_groups(means, shares):
+    rows = pd.DataFrame({"protocol": [*"pppqqq"], "site": [*"ABCABC"], "ms": means}, index=[5, 5, 3, 2, 1, 0])
+    found = mean_by_share(rows, "ms", rows["site"].map(dict(zip("ABC", shares, strict=True))), ["protocol"])
+    expected = [mean_of_sites(own, shares, if_missing="omit if minor") for own in (means[:3], means[3:])]
+    assert [*found] == pytest.approx(expected, nan_ok=True)
+
+
+@pytest.mark.parametrize("name", ["value", "share", "weighted", "missing", "counted", "stand_in", "is_unbounded"])
+def test_a_varied_option_may_have_any_name(name):
+    rows = pd.DataFrame({name: [1, 1, 2, 2], "seed": 1, "site": [*"ABAB"], "ms": [10, 50, 20, 60]})
+    found = mean_by_share(rows, "ms", rows["site"].map({"A": 3, "B": 1}), [name, "seed"])
+    assert found.to_dict() == {(1, 1): 20, (2, 1): 30}
 
 
 def test_a_row_for_all_sites_counts_only_if_it_is_unbounded():
