@@ -6,8 +6,10 @@ import copyreg
 import dis
 import gc
 from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from enum import Enum
 from logging import Logger
+from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType, NoneType
 from typing import Any, Final
 
@@ -24,24 +26,78 @@ _PADDING: Final = ("PUSH_NULL", "NOP", "EXTENDED_ARG")
 
 def alike(live: object, saved: object) -> bool:
     """Whether the two have equal code and values, including all that their code can reach."""
+    return all(ours is theirs or _is_equal(ours, theirs) for ours, theirs in _leaves(live, saved, _parts))
+
+
+def common_values(one: object, other: object) -> Iterator[object]:
+    """Yield the plain values that two imports of a class or function both use, and the names of what they share.
+
+    What differs between them, such as the time of the import, is left out.
+    """
+    for ours, theirs in _leaves(one, other, _data):
+        if _is_equal(ours, theirs):
+            yield ours
+        elif ours is theirs:
+            yield ours.name if isinstance(ours, Enum) else getattr(ours, "__name__", "")
+
+
+def _is_equal(ours: object, theirs: object) -> bool:
+    return type(ours) in _PLAIN and repr(ours) == repr(theirs)
+
+
+def _leaves(
+    one: object, other: object, parts: Callable[[Any, object], Sequence[object]]
+) -> Iterator[tuple[object, object]]:
+    """Take both apart side by side. Yield each pair that is plain, is one object, or differs in its number of parts."""
     compared: dict[tuple[int, int], object] = {}  # holds each pair, so that its ids are not reused
-    todo = [(live, saved)]
+    todo = [(one, other)]
     while todo:
         ours, theirs = todo.pop()
-        if ours is theirs or (id(ours), id(theirs)) in compared:
+        if ours is theirs or type(ours) in _PLAIN or type(theirs) in _PLAIN:
+            yield ours, theirs
             continue
-        if type(ours) in _PLAIN or type(theirs) in _PLAIN:
-            if repr(ours) != repr(theirs):
-                return False
+        if (id(ours), id(theirs)) in compared:
             continue
 
         compared[id(ours), id(theirs)] = ours, theirs
-        our_parts = _parts(ours, theirs)
-        their_parts = _parts(theirs, ours)
-        if len(our_parts) != len(their_parts):
-            return False
-        todo += [*zip(our_parts, their_parts, strict=True), (type(ours), type(theirs))]
-    return True
+        our_parts = parts(ours, theirs)
+        their_parts = parts(theirs, ours)
+        if len(our_parts) == len(their_parts):
+            todo += [*zip(our_parts, their_parts, strict=True), (type(ours), type(theirs))]
+        else:
+            yield ours, theirs
+
+
+def _data(value: Any, other: object) -> Sequence[object]:
+    """Like ``_parts``, but without what depends on the version of Python: instructions, and what it adds to a class."""
+    if isinstance(value, FunctionType):
+        used = sorted(dict(_globals_read(value.__code__, value.__globals__)).items())
+        return used, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)
+    if isinstance(value, type):
+        own = {name: item for name, item in vars(value).items() if name[:2] != "__" or isinstance(item, FunctionType)}
+        return value.__bases__, dict(sorted(own.items())), getattr(value, "__struct_defaults__", ())
+    return [str(value)] if isinstance(value, PurePath) else _parts(value, other)
+
+
+def _globals_read(code: CodeType, scope: dict[str, Any]) -> Iterator[tuple[str, object]]:
+    """Yield the name and value of each global that ``code`` reads. Of a module, only the attribute counts."""
+    name = ""
+    value = None
+    for each in dis.get_instructions(code):
+        if each.opname in _PADDING:
+            continue
+        if each.opname in ("LOAD_ATTR", "LOAD_METHOD") and name and isinstance(value, ModuleType):
+            name += f".{each.argval}"
+            value = getattr(value, each.argval, None)
+            continue
+
+        if name:
+            yield name, value
+        is_global = each.opname in ("LOAD_GLOBAL", "LOAD_NAME") and not each.argval.startswith("__")
+        name = each.argval if is_global and each.argval in scope else ""
+        value = scope.get(name)
+        if isinstance(each.argval, CodeType):
+            yield from _globals_read(each.argval, scope)
 
 
 def _parts(value: Any, other: object) -> Sequence[object]:
