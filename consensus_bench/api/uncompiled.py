@@ -33,7 +33,7 @@ def call_uncompiled(function: Callable[[], R]) -> R:
     environment = os.environ | {"CONSENSUS_BENCH_PURE": "1", "PYTHONPATH": os.pathsep.join(sys.path)}
     with TemporaryDirectory() as folder:
         file = Path(folder) / "call.pickle"
-        file.write_bytes(pickle.dumps(function))
+        file.write_bytes(pickle.dumps((sys.argv, pickle.dumps(function))))
         command = [sys.executable, "-P", "-m", __name__, str(file)]  # the working directory may be someone else's
         child = subprocess.run(command, env=environment, stderr=subprocess.PIPE)
 
@@ -62,8 +62,9 @@ def spec_to_check(protocol: object, *, has_workers: bool = False) -> str:
 
 
 def _serve(file: Path) -> None:
+    sys.argv, call = pickle.loads(file.read_bytes())  # a user's class may read the arguments, as it can in a worker
     try:
-        result = pickle.loads(file.read_bytes())()
+        result = pickle.loads(call)()
     except ConfigError as error:
         result = ConfigError(str(error))
     file.write_bytes(pickle.dumps(result))

@@ -98,6 +98,7 @@ class ReplicaCluster(LiveCluster):
             incarnation=incarnation,
             protocol=settings.protocol,
             code=self._code,
+            arguments=[*map(os.fsencode, sys.argv)],
             options=settings.options,
             cluster=Cluster(
                 len(self.members), delays, settings.first_leader, write_ns, (), settings.geography.tie_order

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import socket
 import sys
 from collections.abc import Sequence
@@ -186,6 +187,7 @@ class Server:
 def main() -> None:
     """Read a ``ServerConfig`` from standard input and run that replica."""
     config = msgspec.msgpack.decode(sys.stdin.buffer.read(), type=ServerConfig)
+    sys.argv = [*map(os.fsdecode, config.arguments)] or sys.argv
     sys.setswitchinterval(0.0002)  # by default, the fsync thread may wait 5 ms for the GIL
     tasks = Tasks()
 

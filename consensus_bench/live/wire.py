@@ -82,6 +82,8 @@ class ServerConfig(msgspec.Struct, frozen=True):
     wal: str
     journal: str
     workload: Workload = Workload()
+    arguments: list[bytes] = []
+    """The coordinator's ``sys.argv``, which a user's class may read."""
 
 
 class Ready(Message, frozen=True):
