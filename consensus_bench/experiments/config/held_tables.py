@@ -18,6 +18,11 @@ def table_file(folder: Path, label: str, content: bytes) -> Path:
     return folder / _FOLDER / f"{label}-{sha256(content).hexdigest()[:12]}.csv"
 
 
+def is_held_table(file: object) -> bool:
+    """Whether ``file`` comes from ``table_file``."""
+    return isinstance(file, str) and bool(_FILE.search(file))
+
+
 def with_table_labels(point: Mapping[str, Any]) -> dict[str, Any]:
     """Replace each file of a held table among a study's values by its label."""
     return dict(_replaced(point, lambda file: file[1]))

@@ -6,18 +6,40 @@ new code hash, because the object may have changed.
 
 from __future__ import annotations
 
-import re
-from typing import Final
+from collections.abc import Mapping
+from pathlib import PureWindowsPath
+from typing import Final, NamedTuple, Self
 from uuid import uuid4
 
+import msgspec
+
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.registry import GROUPED
 
 IN_MEMORY: Final = "in-memory"
 """The name of the folder for these files."""
 NOT_SAVED: Final = "was not saved, so only the call that passed it can run it; pass it again, or define it in a file"
-_FILE: Final = re.compile(rf"{IN_MEMORY}[/\\]+([\w.-]+)-[0-9a-f]{{8}}\.py")
-_LOCATION: Final = re.compile(r"[^'\"=]*:")
 _objects: dict[str, object] = {}
+
+
+class Definition(NamedTuple):
+    """The parts of ``LABEL=FILE:NAME``, by which a scenario names a class or a process."""
+
+    label: str
+    file: PureWindowsPath
+    """This type reads the paths of every system."""
+    name: str
+
+    @classmethod
+    def of(cls, entry: str) -> Self:
+        """Split ``entry``. Any part but the name may be empty."""
+        label, _, spec = entry.rpartition("=")
+        file, _, name = spec.rpartition(":")
+        return cls(label, PureWindowsPath(file), name)
+
+    def is_saved_in(self, folder: str) -> bool:
+        """Whether the file was generated in this subfolder of the runs."""
+        return self.file.match(f"runs/{folder}/*.py")
 
 
 def hold(name: str, value: object) -> str:
@@ -38,9 +60,23 @@ def fetch(wanted: str, name: str, token: str) -> object:
 
 def held_in(settings: object) -> list[str]:
     """The name of each held object that ``settings`` refer to, at any depth."""
-    return _FILE.findall(repr(settings))
+    if isinstance(settings, str):
+        found = Definition.of(settings)
+        return [found.name.removesuffix(GROUPED)] if found.is_saved_in(IN_MEMORY) else []
+
+    if isinstance(settings, msgspec.Struct):
+        settings = msgspec.structs.astuple(settings)
+    elif isinstance(settings, Mapping):
+        settings = [*settings.values()]
+    return [name for each in settings for name in held_in(each)] if isinstance(settings, list | tuple) else []
 
 
 def is_same_setting(a: object, b: object) -> bool:
     """Whether two values are equal. A held object counts as an edit of any class or process with its name."""
-    return _LOCATION.sub("", repr(a)) == _LOCATION.sub("", repr(b)) if held_in((a, b)) else a == b
+    return _without_files(a) == _without_files(b) if held_in((a, b)) else a == b
+
+
+def _without_files(value: object) -> object:
+    if isinstance(value, list | tuple):
+        return [*map(_without_files, value)]
+    return Definition.of(value)._replace(file=PureWindowsPath()) if isinstance(value, str) else value

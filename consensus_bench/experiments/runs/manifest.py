@@ -273,6 +273,7 @@ def _topology_settings(topology: Topology) -> dict[str, Any]:
         "statistic": topology.statistic,
         "note": topology.note,
         "reading": topology.reading,
+        "has_assumptions": topology.has_assumptions,
         "warnings": topology.warnings,
         "sites": places,
         "rtt_ms": {"sites": topology.sites, "matrix": topology.rtt_ms},

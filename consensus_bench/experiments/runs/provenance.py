@@ -20,6 +20,7 @@ from consensus_bench.contract.user_code import FILE_MODULE, Snapshot, snapshots
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.runs.hashed_code import EVERY_RUN, hash_modules
 from consensus_bench.experiments.runs.patches import patches_of
+from consensus_bench.experiments.runs.user_protocols import values_digest
 from consensus_bench.fast.loader import PACKAGE, engine_name
 from consensus_bench.simulation.processes import find_process
 
@@ -44,8 +45,14 @@ def process_snapshots(specs: Iterable[str]) -> dict[str, Snapshot]:
 
 
 def process_digest(spec: str) -> str:
-    """Identify a user's SimPy process by its function name and source hash, independently of its folder."""
-    return " ".join([spec.rpartition(":")[2], *(snapshot.digest() for snapshot in process_snapshots([spec]).values())])
+    """Identify a user's SimPy process by its function name, source hash and values, independently of its folder."""
+    sources = [snapshot.digest() for snapshot in process_snapshots([spec]).values()]
+    return " ".join([spec.rpartition(":")[2], *sources]) + values_digest(spec)
+
+
+def protocol_digest(spec: str) -> str:
+    """Identify a user's protocol by its sources and the values that it uses. It is "" for a shipped one."""
+    return user_digest(spec) + values_digest(spec)
 
 
 def trace_manifest(setup: Setup) -> dict[str, Any]:
@@ -60,7 +67,7 @@ def sources_hash(protocols: Iterable[str | type[Replica]]) -> str:
     if _package_on_disk() != package_hash():
         raise ConfigError("consensus-bench or a shipped protocol was edited after its import; restart Python")
     specs = [_spec(protocol) for protocol in protocols]
-    digests = sorted({user_digest(spec) for spec in specs} - {""})
+    digests = sorted({protocol_digest(spec) for spec in specs} - {""})
     if any(patches_of(specs)):  # no source describes these runs, so they must never be reused
         digests.append(uuid4().hex)
     return sha256(" ".join([package_hash(), *digests]).encode()).hexdigest()

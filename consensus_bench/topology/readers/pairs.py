@@ -67,6 +67,8 @@ class Table(NamedTuple):
     """With the former rules, the value of ``where`` that leaves out the rows of other measures, if there is one."""
     offices: tuple[str, ...] = ()
     """The sites that occur only in a table from offices to the other sites."""
+    has_assumptions: bool = False
+    """Whether the table leaves open its unit, or whether it has round trips."""
 
 
 class CellErrors:
@@ -150,6 +152,7 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
         is_unit_assumed=is_unit_assumed,
         is_one_way=scale.kind == "one-way",
         round_trip_rows="" if given.is_strict else round_trip_rows(answered, given.where),
+        has_assumptions=is_unit_assumed or not scale.kind,
     )
 
 
