@@ -22,7 +22,7 @@ ONE_WAY_US = ",Dublin,fir,oak,ash\nDublin,0,6000,32000,9000\nfir,6500,0,25000,90
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The folder of a run whose table is gone."""
+    """The folder of a run whose table is gone, and which has no copy of it, as up to release 0.16.0."""
     table = tmp_path_factory.mktemp("mine") / "rtt.csv"
     table.write_text(ONE_WAY_US)
     result = consensus_bench.compare(
@@ -30,6 +30,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Path:
         protocols=["raft"], rate=40, runs=1, duration=2, no_sweeps=True, jobs=1, out=table.with_name("run"),
     )  # fmt: skip
     table.unlink()
+    shutil.rmtree(result.folder / "tables")
     return result.folder
 
 
@@ -62,6 +63,7 @@ def test_a_study_repeats_without_its_table_unless_the_round_trips_vary(vary: Any
         protocols=["raft"], rate=40, runs=1, duration=2, jobs=1, out=tmp_path / "first",
     )  # fmt: skip
     table.unlink()
+    shutil.rmtree(first.folder / "tables")
 
     repeat = partial(consensus_bench.study, scenario=first.folder / "scenario.toml", jobs=1, out=tmp_path / "again")
     if "size" in vary:
