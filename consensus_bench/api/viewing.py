@@ -103,8 +103,17 @@ def view(
     """
     check_choice("--format", format, ("html", "perfetto"))
     _check_selectors(site, percentile, only, operation, between)
-    labels = tuple(names("--protocols", protocols)) if protocols else ()
-    selection = Selection(labels, seed, site, percentile, _operation(operation), _window_ns(between), fault, only)
+    selection = Selection(
+        protocols=tuple(names("--protocols", protocols)) if protocols else (),
+        seed=seed,
+        site=site,
+        percentile=percentile,
+        operation=_operation(operation),
+        window_ns=_window_ns(between),
+        fault=fault,
+        kind=only,
+    )
+
     file = None if out is None else Path(out)
     if file is not None:
         if file.is_dir():

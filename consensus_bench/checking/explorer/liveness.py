@@ -132,10 +132,10 @@ class LivenessSearch:
         self._tracks_round_trips = timers == "patient" and not self.subject.ballot
         self._nodes: list[_Node] = []
         self._numbers: dict[Any, int] = {}
-        self._step = cache(lambda number, event: self._call(self._nodes[number], event))
+        self._step = cache(self._step_node)
         self._rounds_of = cache(self._find_rounds)
         self._lower = cache(self._lower_node)
-        self._lower_message = cache(lambda message, down: shift_rounds(self.subject, message, -down))
+        self._lower_message = cache(self._shift_message)
         cluster = Cluster(replicas, (), None)
         self._first = [_Node(protocol(me, cluster, options.for_replica()), frozenset()) for me in range(replicas)]
 
@@ -243,6 +243,9 @@ class LivenessSearch:
             unique[source, to, message] = (before[0] | first, before[1] | second)
         return tuple((*key, *unique[key]) for key in sorted(unique, key=lambda key: (*key[:2], repr(key[2]))))
 
+    def _step_node(self, number: int, event: Input) -> Outcome:
+        return self._call(self._nodes[number], event)
+
     def _call(self, node: _Node, event: Input) -> Outcome:
         """Run one handler and deliver its self-addressed messages. Disks and crashes are not modelled."""
         replica = node.replica.clone()
@@ -322,6 +325,10 @@ class LivenessSearch:
         """Return the rounds in a message, or in the node with the given number."""
         value = self._nodes[what].replica if isinstance(what, int) else what
         return tuple(rounds_in(self.subject, value))
+
+    def _shift_message(self, message: Message, down: int) -> Message:
+        shifted: Message = shift_rounds(self.subject, message, -down)
+        return shifted
 
     def _lower_node(self, number: int, down: int) -> int:
         node = self._nodes[number]

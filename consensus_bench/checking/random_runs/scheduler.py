@@ -7,7 +7,6 @@ replicas crash and recover.
 from __future__ import annotations
 
 from functools import partial
-from itertools import accumulate
 from typing import Any, Final
 
 from consensus_bench.checking.random_runs.faults import Faults
@@ -62,8 +61,12 @@ class Scheduler(RandomRun[Faults]):
             (faults.partition, self._partition),
             (faults.order, self.order_some),
         )
-        totals = accumulate(rate for rate, _ in actions)
-        return [(total, action) for total, (_, action) in zip(totals, actions, strict=True)]
+        total = 0.0
+        thresholds = []
+        for rate, action in actions:
+            total += rate
+            thresholds.append((total, action))
+        return thresholds
 
     def disturb(self, length: int | None = None) -> None:
         """Run the fault phase, for ``length`` steps if given."""

@@ -57,7 +57,7 @@ def _outcomes(schedule: Schedule, runs: list[Run], results: dict[str, Result]) -
 
     others = [(with_published_order(setup), schedule.published)]
     others += [(alternative.setup, alternative.runs) for alternative in schedule.alternatives]
-    others += [(rotated.setup, [*rotated.runs]) for rotated in schedule.rotated]
+    others += [(each.setup, [*each.runs]) for each in (*schedule.rotated, *schedule.free_fsyncs)]
     for other_setup, other_runs in others:  # their replay commands need their own settings
         more = manifest_of(other_setup, other_runs, results, command_line)
         manifest |= {name: manifest[name] + more[name] for name in ("violations", "undecided")}
@@ -88,8 +88,8 @@ def _deviations(schedule: Schedule, findings: list[Findings]) -> list[Deviation]
     others = derived("published", schedule.published)
     for alternative in schedule.alternatives:
         others += derived(alternative.name, alternative.runs)
-    for rotated in schedule.rotated:
-        others += derived(rotated.workload, rotated.runs)
+    for control in (*schedule.rotated, *schedule.free_fsyncs):
+        others += derived(control.workload, control.runs)
     for run in schedule.crashes.runs:
         others += derived(metric_of(run), [run])
     for found in findings:

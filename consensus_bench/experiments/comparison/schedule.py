@@ -43,7 +43,8 @@ class Schedule:
         self.crashes = CrashTrials(setup, parts)
         self.published = published_runs(setup)
         self.alternatives = alternatives(setup)
-        self.rotated = with_rotated_keys(setup) + with_free_fsyncs(setup)
+        self.rotated = with_rotated_keys(setup)
+        self.free_fsyncs = with_free_fsyncs(setup)
         self.light_clients = 0
         self._seeds = setup.scenario.seeds
         self._parts = parts
@@ -55,7 +56,7 @@ class Schedule:
     @property
     def workloads(self) -> list[Run]:
         runs = [run for each in self.alternatives for run in each.runs]
-        return runs + [run for each in self.rotated for run in each.runs]
+        return runs + [run for each in (*self.rotated, *self.free_fsyncs) for run in each.runs]
 
     def all_runs(self) -> list[Run]:
         return [*self.runs, *self.workloads, *self.crashes.runs, *self.published]
@@ -107,7 +108,7 @@ class Schedule:
         self.published = [replace(run, key=f"light-{run.key}") for run in published_runs(light)]
         if not (scenario.faults or scenario.nemesis or scenario.processes):  # a row does not record availability
             self.alternatives = light_alternatives(light)
-            self.rotated = with_rotated_keys(self.setup) + with_free_fsyncs(light)
+            self.free_fsyncs = with_free_fsyncs(light)
 
 
 class Stages:

@@ -90,7 +90,7 @@ class TableWriter:
             others = (
                 write_workloads(setup, main, schedule.alternatives, results, parts) if schedule.alternatives else []
             )
-            self._causes.add_others(others, schedule.rotated, results)
+            self._causes.add_others(others, schedule.rotated, results, schedule.free_fsyncs)
         if stage == "crash" and schedule.crashes.runs:
             write_crashes(setup, schedule.crashes.runs, results, parts)
             schedule.crashes.write()

@@ -8,7 +8,6 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, Replica
@@ -85,8 +84,11 @@ def _given_ranges(
 
 
 def _range_ms(name: str, protocol: type[Replica], value: Any) -> tuple[float, float]:
-    with suppress(ConfigError):
+    problem = f"option '{name}' = {value}: expected LOW,HIGH with 0 < LOW <= HIGH"
+    try:
         low, high = parse_options(protocol, {_TIMEOUT: value}).election_timeout_ms
-        if 0 < low <= high < math.inf:
-            return low, high
-    raise ConfigError(f"option '{name}' = {value}: expected LOW,HIGH with 0 < LOW <= HIGH")
+    except ConfigError as error:
+        raise ConfigError(problem) from error
+    if not 0 < low <= high < math.inf:
+        raise ConfigError(problem)
+    return low, high

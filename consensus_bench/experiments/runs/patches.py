@@ -22,12 +22,13 @@ _CONSTANT: Final = re.compile(r"^(\w+): Final = ([\w-].*)", re.MULTILINE)
 
 def refuse_lost_patches(entries: Iterable[str], *, has_workers: bool) -> None:
     """Raise ``ConfigError`` if the runs of these protocols would not see a patch."""
-    if has_workers or engine_name() == "compiled":
-        for patch in patches_of(entries):
-            raise ConfigError(
-                f"{patch} was replaced, which worker processes and the compiled engine ignore; "
-                f"change a subclass instead, or use jobs=1 with {DISABLE}=1"
-            )
+    ignores_patches = has_workers or engine_name() == "compiled"
+    patch = next(patches_of(entries), "") if ignores_patches else ""
+    if patch:
+        raise ConfigError(
+            f"{patch} was replaced, which worker processes and the compiled engine ignore; "
+            f"change a subclass instead, or use jobs=1 with {DISABLE}=1"
+        )
 
 
 def patches_of(entries: Iterable[str]) -> Iterator[str]:

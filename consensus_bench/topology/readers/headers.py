@@ -147,7 +147,9 @@ def _chosen_columns(
     chosen: int, meaning_by_column: dict[int, tuple[str, _Evidence]], words_by_column: Sequence[set[str]]
 ) -> dict[str, int]:
     """Map statistics to the column that the user selected, and to its siblings that describe the spread."""
-    base, _ = meaning_by_column.get(chosen, ("rtt", None))
+    base = "rtt"
+    if chosen in meaning_by_column:
+        base, _ = meaning_by_column[chosen]
     if base not in BASE_STATISTICS:
         return {"rtt": chosen}
 
