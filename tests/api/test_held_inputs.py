@@ -17,6 +17,7 @@ from consensus_bench.api.keywords import plain
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.config.held_tables import with_table_labels
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.runs.user_processes import process_spec
 from consensus_bench.simulation.processes import find_process
 from consensus_bench.topology import frames
@@ -127,6 +128,13 @@ def test_a_dict_of_dicts_is_read_by_its_numbers():
 
 def test_numbers_in_sites_name_the_rows_of_an_array_in_order(rtt):
     assert saved_topology(topology=rtt.to_numpy(), sites=["2", "0", "1"]).rtt("2", "0") == 8
+
+
+def test_a_manifest_knows_whether_its_table_needed_an_assumption(rtt):
+    for frame, expected in [(rtt, True), (rtt.rename_axis("ms"), True), (rtt.rename_axis("rtt_ms"), False)]:
+        topology = load_topology(frame)
+        without_the_key = Manifest.of({"topology": {"reading": topology.reading}})
+        assert topology.has_assumptions == without_the_key.topology.has_assumptions == expected
 
 
 def test_an_oversized_table_is_refused_before_it_is_converted(monkeypatch):

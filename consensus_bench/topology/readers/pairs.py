@@ -48,6 +48,12 @@ class Pair(msgspec.Struct, frozen=True, gc=False):
     values: tuple[float, ...]
 
 
+class Assumption(str):
+    """A part of a table's ``reading`` for which the file has no evidence."""
+
+    __slots__ = ()
+
+
 class Table(NamedTuple):
     """The parsed pairs of a file. ``columns`` names their statistics, and ``statistic`` describes them in prose.
 
@@ -67,8 +73,6 @@ class Table(NamedTuple):
     """With the former rules, the value of ``where`` that leaves out the rows of other measures, if there is one."""
     offices: tuple[str, ...] = ()
     """The sites that occur only in a table from offices to the other sites."""
-    has_assumptions: bool = False
-    """Whether the table leaves open its unit, or whether it has round trips."""
 
 
 class CellErrors:
@@ -152,7 +156,6 @@ def round_trips(layout: Layout, sheet: Sheet, given: TableFormat) -> Table:
         is_unit_assumed=is_unit_assumed,
         is_one_way=scale.kind == "one-way",
         round_trip_rows="" if given.is_strict else round_trip_rows(answered, given.where),
-        has_assumptions=is_unit_assumed or not scale.kind,
     )
 
 
@@ -239,9 +242,11 @@ def _scale_reading(scale: _Scale, column: dict[str, _Number]) -> Iterator[str]:
     units = _units_used(scale, column)
     evidence = "cells" if all(number.unit for number in column.values()) else scale.evidence
     conversion = "" if units == "ms" else ", converted to ms"
-    yield f"unit {units} ({evidence}){conversion}"
+    unit = f"unit {units} ({evidence}){conversion}"
+    yield Assumption(unit) if evidence == "assumed" else unit
 
-    yield {"one-way": "one-way latencies, doubled", "rtt": "round trips", "": "round trips (assumed)"}[scale.kind]
+    kinds = {"one-way": "one-way latencies, doubled", "rtt": "round trips", "": Assumption("round trips (assumed)")}
+    yield kinds[scale.kind]
     if scale.decimal_mark == ",":
         yield "decimal comma"
 

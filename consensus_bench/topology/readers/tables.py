@@ -120,7 +120,6 @@ def _merged(main: Sequence[_Found], offices: Sequence[_Found], file: str, given:
         merged=names if len(tables) > 1 else "",
         is_unit_assumed=all(table.is_unit_assumed for table in tables),
         offices=tuple(office_sites),
-        has_assumptions=any(table.has_assumptions for table in tables),
     )
 
 
