@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import pickle
 import signal
-import sys
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -71,7 +70,7 @@ def test_only_shards_share_the_lock(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("first", "second"), [(False, False), (False, True), (True, False)])
 def test_without_flock_only_shards_share_a_folder(tmp_path, monkeypatch, first, second):
-    monkeypatch.setitem(sys.modules, "fcntl", None)
+    monkeypatch.setattr(module, "_lock", lambda folder, shared: None)
     monkeypatch.setattr(module.tempfile, "tempdir", str(tmp_path))
     folder = tmp_path / "run"
     with locked(folder, shared=first), pytest.raises(ConfigError, match="locked"), locked(folder, shared=second):
