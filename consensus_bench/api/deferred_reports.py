@@ -52,7 +52,7 @@ def defer_report(folder: Path, is_reused: bool) -> None:
     if _lacks_scenes(folder):
         remove_scenes(folder)
         with writing(folder) as stage:
-            (stage / DEFERRED_FILE).write_text(json.dumps({"directory": str(Path.cwd())}), encoding="utf-8")
+            (stage / DEFERRED_FILE).write_text(json.dumps({"directory": Path.cwd().as_posix()}), encoding="utf-8")
 
 
 def write_folder_report(folder: Path, out: Path | None = None) -> Path:

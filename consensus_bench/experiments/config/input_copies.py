@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
+from consensus_bench.contract.files import forward_slashes
 from consensus_bench.experiments.config.held_tables import copy_tables, is_held_table, with_table_labels
 from consensus_bench.experiments.config.profile_tables import possible_files, profile_files_read
 from consensus_bench.inputs.notices import warn_once
@@ -92,7 +93,7 @@ def warn_of_changed_inputs(settings: Mapping[str, Any], folder: Path, out: str) 
     """Name each file that a run into ``out`` reads, and that differs from what the run in ``folder`` read."""
     fate = ", unless this run replaces it" if out and Path(out).resolve() == folder.resolve() else ""
     for file in _files(_still_read(settings)):
-        beside_scenario = file.removeprefix(f"{folder}{os.sep}")
+        beside_scenario = forward_slashes(file).removeprefix(f"{folder.as_posix()}/")
         record = record_of(file, folder) or record_of(beside_scenario, folder)
         if record and checksum_of(record) != checksum_of(_on_disk(file)):
             part = "checksum" if record.suffix == _CHECKSUM else "content"
