@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import numpy as np
 import pytest
-from worlds import uniform
+from worlds import geography, uniform
 
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
@@ -31,3 +31,25 @@ def test_a_leader_keeps_its_throughput_at_twice_its_capacity(protocol: str) -> N
     assert np.all(answered >= 0), "every operation eventually gets a response"
     per_second = np.bincount(answered // SECOND_NS)[2:SECONDS]
     assert np.all(per_second >= CAPACITY), per_second
+
+
+SLOW_STATE_MACHINE = {"execute_us": 3000.0, "receive_us": 125.0, "send_us": 5.0}
+"""The leader of three replicas executes for 3 ms and handles messages for 0.4 ms, so it sustains 295 writes/s."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize(("size", "costs"), [(1000, {}), (16, {"link_mbps": 1000.0})], ids=["disk", "link"])
+def test_the_queue_of_the_cpu_is_no_backlog_of_the_disk_or_a_link(protocol, size, costs):
+    """Otherwise the leader admits nothing after each burst of executions, and takes turns with its follower."""
+    profile = msgspec.structs.replace(find_profile("m5-large"), **SLOW_STATE_MACHINE, **costs)
+    world = World(
+        Settings(
+            protocol=protocol, geography=geography([[0, 12, 16], [12, 0, 24], [16, 24, 0]], (0, 1)), profile=profile,
+            workload=Workload(rate=400, size=size, conflict=0.0), seed=1, first_leader=0, duration_s=7, drain_s=0,
+            client_timeout_ms=60_000.0,
+        )
+    )  # fmt: skip
+    world.run()
+    answered = world.operations.column("answered_ns")
+    assert (answered > SECOND_NS).sum() / 6 == pytest.approx(295, rel=0.07)
