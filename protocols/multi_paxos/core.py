@@ -201,10 +201,10 @@ class MultiPaxosCore(Replica):
     """A Multi-Paxos replica without extensions: acceptor, learner and potential leader."""
 
     __slots__ = (
-        "election_ns", "everyone", "fetching", "forwarded", "heartbeat_ns", "leader", "log", "lost_below", "next_slot",
-        "pending", "phase1_quorum", "phase2_quorum", "promised", "promises", "proposed", "queue", "resend_below",
-        "resent_before", "resent_last", "retry_ns", "role", "sessions", "slot_out", "slot_out_on_disk", "votes",
-        "window",
+        "awaits_chunk", "election_ns", "everyone", "fetching", "forwarded", "heartbeat_ns", "leader", "log",
+        "lost_below", "next_slot", "pending", "phase1_quorum", "phase2_quorum", "promised", "promises", "proposed",
+        "queue", "resend_below", "resent_before", "resent_last", "retry_ns", "role", "sessions", "slot_out",
+        "slot_out_on_disk", "votes", "window",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = (
         "election_ns", "everyone", "heartbeat_ns", "phase1_quorum", "phase2_quorum", "retry_ns",
@@ -244,6 +244,8 @@ class MultiPaxosCore(Replica):
         """The executed commands of each client, used to deduplicate retries."""
         self.fetching = 0
         """The first slot requested by the latest Fetch, used to suppress duplicates. The retry timer resets it to 0."""
+        self.awaits_chunk = False
+        """Whether that Fetch continues a series of chunks, and is still unanswered."""
 
         # Request routing.
         self.role = FOLLOWER
@@ -313,6 +315,7 @@ class MultiPaxosCore(Replica):
         self.become_follower(ctx)
         self.role = CANDIDATE
         self.leader = None
+        self.awaits_chunk = False
         self._new_ballot(ctx)
         ctx.set_timer("election", *self.election_ns)
         ctx.broadcast(self.everyone, self._prepare())
@@ -605,8 +608,11 @@ class MultiPaxosCore(Replica):
             self._fetch(ctx, leader)
 
     def _fetch(self, ctx: Context, source: int) -> None:
-        """Request the missing chosen values from ``source``. The same request is sent at most once per ``retry_ms``."""
-        if self.fetching != self.slot_out:
+        """Request the missing chosen values from ``source``. The same request is sent at most once per ``retry_ms``.
+
+        Each chunk prompts the next request. A second request meanwhile would fetch every later value twice.
+        """
+        if self.fetching != self.slot_out and not self.awaits_chunk:
             self.fetching = self.slot_out
             ctx.send_unsynced(source, Fetch(self.slot_out))
 
@@ -622,8 +628,11 @@ class MultiPaxosCore(Replica):
 
     def on_chosen(self, ctx: Context, source: int, message: Chosen) -> None:
         """Learn the chosen values and request the next chunk."""
+        if message.first >= self.fetching:
+            self.awaits_chunk = False
         self._learn_chosen(ctx, message.ballot, message.first, message.commands)
         self._continue_catch_up(ctx, source, message.committed)
+        self.awaits_chunk = self.slot_out < message.committed
 
     def _learn_chosen(self, ctx: Context, ballot: Ballot, first: int, commands: tuple[Command, ...]) -> None:
         """Learn the values of the slots from ``first`` on, after adopting the sender's ballot.
@@ -662,6 +671,7 @@ class MultiPaxosCore(Replica):
         self.leader = leader
         ctx.set_timer("election", *self.election_ns)
         if leader is not None:
+            self.awaits_chunk = False  # the former leader may never send it
             self.pending.clear()
             self._serve_queue(ctx)
 
@@ -769,7 +779,11 @@ class MultiPaxosCore(Replica):
 
     def _retry(self, ctx: Context) -> None:
         """Retransmit unanswered Prepare and Accept messages, and allow a Fetch to be repeated."""
-        self.fetching = 0
+        series_advances = self.awaits_chunk and self.fetching > self.slot_out_on_disk  # since the last retry timer
+        if not series_advances:
+            self.fetching = 0
+            self.awaits_chunk = False
+
         if self.role == CANDIDATE:
             self._retransmit_prepare(ctx)
         elif self.role == LEADER:

@@ -121,6 +121,7 @@ class Snapshots(State):
             else:
                 self.save(paxos, ctx, paxos.slot_out)
             paxos._advance(ctx)
+        paxos.awaits_chunk = False
         paxos._continue_catch_up(ctx, source, message.committed)
 
     def is_ahead(self, paxos: ExtendedMultiPaxos, snapshot: Snapshot) -> bool:

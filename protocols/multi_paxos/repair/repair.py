@@ -220,7 +220,8 @@ class Repair(State):
         sends only its chosen values. One that has lost its state sends nothing."""
         first = message.first
         committed = paxos.slot_out
-        catching_up = paxos.fetching == committed and paxos._exceeds_chunk(committed, paxos.log.end, NEVER)
+        is_fetching = paxos.fetching == committed or paxos.awaits_chunk
+        catching_up = is_fetching and paxos._exceeds_chunk(committed, paxos.log.end, NEVER)
         if catching_up or self.is_damaged_from(paxos, first):
             paxos._send_chosen(ctx, source, first)
             return

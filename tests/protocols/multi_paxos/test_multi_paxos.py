@@ -389,6 +389,35 @@ def test_a_follower_stops_at_a_gap_and_fetches_it_once() -> None:
     assert sent(step(acceptor, Deliver(0, Heartbeat((1, 0), 3))), Fetch) == [(0, Fetch(2))]
 
 
+def in_a_series_of_chunks():
+    """Return a follower that has executed slot 1, has accepted slot 2, and awaits the chunk from slot 2 on."""
+    acceptor = follower()
+    step(acceptor, Deliver(0, Accept((1, 0), 2, (B,), 1)))
+    assert sent(step(acceptor, Deliver(0, Chosen((1, 0), 1, (A,), 9))), Fetch) == [(0, Fetch(2))]
+    return acceptor
+
+
+def test_a_follower_that_advances_meanwhile_starts_no_second_series_of_chunks():
+    acceptor = in_a_series_of_chunks()
+    effects = step(acceptor, Deliver(0, Heartbeat((1, 0), 9)))
+    assert (committed(effects), sent(effects, Fetch)) == ([(2, B)], [])
+    assert sent(step(acceptor, Deliver(0, Chosen((1, 0), 1, (A, B), 9))), Fetch) == []  # a duplicate
+    assert sent(step(acceptor, Deliver(0, Chosen((1, 0), 2, (B, C), 9))), Fetch) == [(0, Fetch(4))]
+
+
+def test_a_chunk_is_requested_again_only_after_a_whole_interval_without_progress():
+    acceptor = in_a_series_of_chunks()
+    for repeated in ([], [(0, Fetch(3))]):
+        step(acceptor, Timer("retry"))
+        assert sent(step(acceptor, Deliver(0, Heartbeat((1, 0), 9))), Fetch) == repeated
+
+
+def test_a_new_leader_is_asked_for_the_next_chunk_at_once():
+    acceptor = in_a_series_of_chunks()
+    step(acceptor, Deliver(0, Heartbeat((1, 0), 9)))
+    assert sent(step(acceptor, Deliver(2, Heartbeat((2, 2), 9))), Fetch) == [(2, Fetch(3))]
+
+
 def test_a_lagging_replica_catches_up_in_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(core, "MAX_CHOSEN", 100)
     network = Network(MultiPaxos, first_leader=0)
