@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
+import msgspec
+import pandas as pd
 import pytest
 from blank_figures import skip_panels, skip_reports
 from released import invoke
 
+from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.metrics.lag import Lag, lags
 from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.outcomes import lag as outcomes
 from consensus_bench.simulation.fault_free_world import Progress
 
 STEP_NS = 100_000_000
@@ -90,3 +97,23 @@ def test_the_maximum_throughput_is_that_of_the_quorum(
     assert [float(row["max_throughput_ops"]) for row in rows] == pytest.approx([535] * len(PROTOCOLS[far_ms]), rel=0.07)
     assert {(row["bottleneck"], row["all_up_to_date"]) for row in rows} == {("TCP window at A", str(int(far_ms == 20)))}
     assert ("Far falls behind" in terminal) == (far_ms == 300)
+    assert ("replica, Raft pauses" in terminal) == (far_ms == 300)
+
+
+@pytest.mark.parametrize(
+    ("lagging", "pausing"), [(["raft", "multi-paxos"], ["Raft"]), (["multi-paxos"], []), (["raft"], ["Raft"])]
+)
+def test_the_warning_names_only_the_protocols_that_lag_and_that_would_pause(lagging, pausing, monkeypatch):
+    protocols = ["raft", "multi-paxos", "epaxos"]
+    options = {name: msgspec.to_builtins(find_protocol(name).options_type()) for name in protocols}
+    run = SimpleNamespace(
+        protocols=protocols, recorded=Manifest(sites=["Far"], options=options), resources=pd.DataFrame(),
+        lag=pd.DataFrame({"protocol": lagging, "site": "Far", "falls_behind": 1}), throughput=[1],
+        capacity=["keep_up_ops"],
+    )  # fmt: skip
+    maxima = {name: SimpleNamespace(keep_up_ops=234 if name in lagging else None) for name in protocols}
+    monkeypatch.setattr(outcomes, "printed_maxima", lambda _: maxima)
+
+    [warning] = outcomes.falling_behind(run)
+    assert re.findall(r"replica, (.*) pauses", warning) == pausing
+    assert warning.split("234/s under ")[1].count(" and ") + 1 == len(lagging) and "every" not in warning
