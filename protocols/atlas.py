@@ -31,8 +31,8 @@ from consensus_bench.contract import (
     Replica, State, TimerName, View, ns,
 )  # fmt: skip
 from consensus_bench.protocols.toolkit import (
-    Commit, ConflictIndex, Dependencies, DependencyGraph, InstanceId, Sessions, SteadyClock, chunk_bytes, command_bytes,
-    majority, union,
+    Commit, ConflictIndex, Dependencies, DependencyGraph, InstanceId, Sessions, SteadyClock, Streams, chunk_bytes,
+    command_bytes, majority, union,
 )  # fmt: skip
 
 _SILENT_SWEEPS: Final = 3  # a peer is suspected at this sweep since its last echo: after one election timeout
@@ -215,7 +215,7 @@ class Atlas(Replica):
 
     __slots__ = (
         "clock", "decided", "deputy", "fetch_wait_ms", "graph", "index", "log", "peers", "proposals", "quorum", "reads",
-        "rounds", "sessions", "sizes", "stalled", "submitted", "unsaved", "votes", "waiting",
+        "rounds", "sessions", "sizes", "stalled", "streams", "submitted", "unsaved", "votes", "waiting",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("sizes",)
     name = "atlas"
@@ -264,6 +264,7 @@ class Atlas(Replica):
         self.quorum = nearest[: self.sizes.fast]
         self.deputy: int | None = None  # the peer that coordinates this replica's requests while it lags
         self.fetch_wait_ms = [0.0] * cluster.size  # by row: how long to wait for the chunk in flight
+        self.streams = Streams()
         self.reads: dict[Key, dict[tuple[int, int], _Read]] = {}  # by key, then by client and sequence number
 
     # --- startup and timers -------------------------------------------------------------------------------------------
@@ -695,24 +696,30 @@ class Atlas(Replica):
         for peer in self.peers.values():
             peer.earlier = peer.latest
 
-    def _fetch(self, ctx: Context, row: int) -> None:
-        """Request the row's next chunk, if any. Prefer its coordinator to the nearest peer, which spreads the load."""
+    def _fetch(self, ctx: Context, row: int, is_answered: bool = False) -> None:
+        """Request the row's next chunk, if any. Prefer its coordinator to the nearest peer, which spreads the load.
+
+        If the coordinator has just answered, it only seems late because its link is full, and has more on the way.
+        """
         announced = {number: peer.earlier.decided for number, peer in self.peers.items() if peer.earlier.decided}
         ahead = [number for number, decided in announced.items() if decided[row] > self.decided[row]]
         self.fetch_wait_ms[row] = self.options.retry_ms if ahead else 0.0
-        if ahead:
+        if is_answered and row in ahead:
+            ctx.send(row, Fetch(tuple(self.decided), row))  # a series must not overrun this replica's disk
+        elif ahead:
             source = min(ahead, key=lambda number: (self.peers[number].is_late, number != row))
             ctx.send_unsynced(source, Fetch(tuple(self.decided), row))
 
     def on_fetch(self, ctx: Context, source: int, message: Fetch) -> None:
-        commits = []
-        budget = chunk_bytes(ctx)
-        for row, number in enumerate(message.decided):
-            while message.row in (None, row) and number < self.decided[row] and budget > 0:
-                number += 1
-                commits.append(self.log[row, number])
-                budget -= command_bytes(commits[-1].command)
-        ctx.send_catch_up(source, Fetched(tuple(commits)), synced=True)
+        missing = []
+        for row, last in enumerate(message.decided):
+            if message.row in (None, row):
+                missing += [self.log[row, number] for number in range(last + 1, self.decided[row] + 1)]
+        if not missing:
+            ctx.send_catch_up(source, Fetched(()), synced=True)
+            return
+        for commits in self.streams.split(ctx, source, missing, chunk_bytes(ctx)):
+            ctx.send_catch_up(source, Fetched(commits), synced=True)
 
     def on_fetched(self, ctx: Context, source: int, message: Fetched) -> None:
         """Learn a chunk, and request the next unless this is a duplicate, which would start a second series."""
@@ -720,7 +727,7 @@ class Atlas(Replica):
         for commit in message.commits:
             self.on_commit(ctx, source, commit)
         for row in sorted(rows):
-            self._fetch(ctx, row)
+            self._fetch(ctx, row, source == row)
 
     def view(self) -> View:
         entries: dict[Position, Entry] = {}

@@ -150,9 +150,9 @@ class Mencius(Replica):
     """A Mencius server: the owner of every n-th slot, and an acceptor, learner and revoker of all slots."""
 
     __slots__ = (
-        "accepts", "announced", "chosen", "fetching", "frontier", "heard", "horizon", "horizons", "lanes", "next_slot",
-        "ordered", "overdue", "peak_turns", "pending", "promises", "queue", "replies", "reported", "revocations",
-        "saved", "sessions", "silent", "skipped_from", "skips", "suggestions", "turns", "votes",
+        "accepts", "advancing", "announced", "chosen", "fetching", "frontier", "heard", "horizon", "horizons", "lanes",
+        "next_slot", "ordered", "overdue", "peak_turns", "pending", "promises", "queue", "replies", "reported",
+        "revocations", "saved", "sessions", "silent", "skipped_from", "skips", "suggestions", "turns", "votes",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("skips",)  # a cache of ``chosen``, which must not distinguish states
     name = "mencius"
@@ -208,6 +208,7 @@ class Mencius(Replica):
         self.sessions = Sessions()
         self.reported = 0  # the highest ``first_undecided`` among the peers at this replica's last heartbeat
         self.fetching: set[int] = set()  # the owners for whose slots a Fetch is in flight
+        self.advancing: set[int] = set()  # those for which a chunk has prompted one since the last retry timer
         # Revoker.
         self.heard = {peer: Heartbeat(peer, peer) for peer in self.others}
         self.silent: set[int] = set()  # the peers whose heartbeats have stopped or lag
@@ -285,7 +286,8 @@ class Mencius(Replica):
         self._suggest_again(ctx)
         self.overdue = self.next_slot
         self.turns = 0
-        self.fetching.clear()
+        self.fetching &= self.advancing  # repeat the others
+        self.advancing.clear()
         queued = self.queue
         self.queue = []
         for command in ctx.throttle(queued):
@@ -428,6 +430,7 @@ class Mencius(Replica):
         for owner in sorted(self.fetching):
             if self.frontier[owner] > before[owner]:
                 self._fetch(ctx, owner)
+                self.advancing |= {owner} & self.fetching
 
     def _learn_skips(self, ctx: Context, start: int, end: int) -> None:
         """Learn the new skips. Until its next suggestion, each message of an owner repeats the earlier ones."""

@@ -7,8 +7,9 @@ from consensus_bench.protocols.common.steady_clock import SteadyClock
 from consensus_bench.protocols.epaxos.attributes import ConflictIndex, Dependencies, InstanceId, contains, union
 from consensus_bench.protocols.epaxos.graph import DependencyGraph
 from consensus_bench.protocols.epaxos.messages import Commit
+from consensus_bench.protocols.epaxos.streams import Streams
 
 __all__ = [
-    "Commit", "ConflictIndex", "Dependencies", "DependencyGraph", "InstanceId", "Sessions", "SteadyClock",
+    "Commit", "ConflictIndex", "Dependencies", "DependencyGraph", "InstanceId", "Sessions", "SteadyClock", "Streams",
     "chunk_bytes", "command_bytes", "contains", "count_fitting", "majority", "resend_bytes", "union",
 ]  # fmt: skip

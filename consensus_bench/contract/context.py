@@ -17,6 +17,7 @@ why both are safe.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final, TypeAlias
 
@@ -120,6 +121,14 @@ class Context:
         It must then catch up as if they were lost. Do not filter heartbeats, replies or retransmissions.
         """
         return targets
+
+    def catch_up_room(self, to: ReplicaId) -> int:
+        """Return how many bytes the link and the disk of a lagging replica can take without a long queue.
+
+        It is 0 while they are full, as a socket's send buffer would be. It is ``sys.maxsize`` for a replica that
+        keeps up or is unreachable.
+        """
+        return sys.maxsize
 
     def send_delay_ns(self) -> int:
         """Return how long a message sent now would queue at the NIC or on its way to a quorum, or 0 if unknown."""

@@ -24,10 +24,12 @@ MODULES: Final = tuple(
         ),
         "protocols.epaxos": (
             "attributes batching catch_up core delegation epaxos graph isolation late_votes messages"
-            " numbering payloads quorum_reads recovery recovery_queue retransmission rows snapshots"
+            " numbering payloads quorum_reads recovery recovery_queue retransmission rows snapshots streams"
         ),
         "protocols.epaxos.repair": "abstention fences repair",
-        "protocols.multi_paxos": "core elections epochs extended health leases multi_paxos read_index thrifty transfer",
+        "protocols.multi_paxos": (
+            "core elections epochs extended health leases multi_paxos read_index thrifty transfer withheld"
+        ),
         "protocols.raft": (
             "pre_vote core elections extended health inflights log membership raft reads snapshots thrifty transfer"
         ),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from consensus_bench.contract import Ballot, Command, State
+from consensus_bench.protocols.common.flow_control import count_fitting
 
 FIRST_SLOT: Final = 1
 CHOSEN: Final[Ballot] = (1 << 62, 0)
@@ -74,3 +75,9 @@ class Slots(State):
         """Return the commands in the slots [start, end), none of which may be empty."""
         commands = self.commands[start - self.first : end - self.first]
         return tuple(command for command in commands if command is not None)
+
+    def fitting(self, start: int, end: int, budget: int) -> tuple[Command, ...]:
+        """Return the leading ``values`` that fit into ``budget`` bytes. The first always counts, whatever its size."""
+        first = self.first
+        count = count_fitting(filter(None, (self.commands[slot - first] for slot in range(start, end))), budget)
+        return self.values(start, start + count)

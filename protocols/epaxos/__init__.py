@@ -7,6 +7,7 @@
        recovery.py        the fast-path and recovery rules of EPaxos*; recovery_queue.py paces the recoveries
        graph.py           the execution order
        retransmission.py  lost requests; catch_up.py fetches missed decisions
+       streams.py         decisions for a lagging peer, as many as its link carries
        isolation.py       a replica that cannot hear a majority
 
 2. ``epaxos.py`` (``EPaxos``, the protocol ``epaxos``) adds the extensions, whose options are in ``options.py``:

@@ -19,11 +19,11 @@ from consensus_bench.protocols.common.flow_control import (
     PROBE_BYTES,
     chunk_bytes,
     command_bytes,
-    count_fitting,
     link_filling_chunk_bytes,
 )
 from consensus_bench.protocols.epaxos.messages import Committed, Fetch
 from consensus_bench.protocols.epaxos.recovery_queue import largest_recent_bytes
+from consensus_bench.protocols.epaxos.streams import Streams
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.core import EPaxosCore
@@ -59,7 +59,7 @@ def _may_be_queued(epaxos: EPaxosCore, row: int, number: int) -> bool:
 class CatchUp(State):
     """Tracks a replica's in-flight fetches."""
 
-    __slots__ = ("advancing", "failures", "gaps", "in_flight", "waited")
+    __slots__ = ("advancing", "failures", "gaps", "in_flight", "streams", "waited")
 
     def __init__(self) -> None:
         self.gaps: dict[int, int] = {}
@@ -73,6 +73,7 @@ class CatchUp(State):
         self.advancing: set[int] = set()
         """The rows in which a fetch has made progress since the last ``EPaxosCore._sweep``. In these rows, the next
         sweep does not recover instances that a peer has executed."""
+        self.streams = Streams()
 
     def tick(self, epaxos: EPaxosCore, ctx: Context) -> None:
         """Fetch instances that a peer has executed and that have been missing here for a full tick."""
@@ -125,10 +126,10 @@ class CatchUp(State):
         ranked = sorted(alive or peers, key=lambda r: (epaxos.reported[r][row] < number, r != row))
         return ranked[self.failures.get(row, 0) % len(ranked)]
 
-    def fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int) -> None:
-        """Request one chunk."""
+    def fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int, synced: bool = False) -> None:
+        """Request one chunk. If ``synced``, wait for the disk first, so that a series of chunks cannot overrun it."""
         self.in_flight[row] = (number, 0)
-        self.send_fetch(epaxos, ctx, source, row, number)
+        self.send_fetch(epaxos, ctx, source, row, number, synced)
 
     def poll(self, epaxos: EPaxosCore, ctx: Context, row: int, number: int) -> None:
         """Ask a leader for the decision of a late instance, in case its Commit was lost.
@@ -140,12 +141,15 @@ class CatchUp(State):
         if row not in self.in_flight and (not is_large or instance.age >= _LARGE_POLL_SWEEPS):
             self.send_fetch(epaxos, ctx, row, row, number)
 
-    def send_fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int) -> None:
+    def send_fetch(
+        self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int, synced: bool = False
+    ) -> None:
         """Request the missing decisions starting at ``number``. A peer that has none of them does not reply."""
         stop = min(max(epaxos._highest_reported(row) + 1, number + MAX_FETCHED), number + _CHUNK_INSTANCES)
         log = epaxos.log[row]
         held = tuple(islice((n for n in range(number, stop) if n in log), _MAX_HELD))
-        ctx.send_unsynced(source, Fetch((row, number), held, held[-1] + 1 if len(held) == _MAX_HELD else stop))
+        send = ctx.send if synced else ctx.send_unsynced
+        send(source, Fetch((row, number), held, held[-1] + 1 if len(held) == _MAX_HELD else stop))
 
     def on_fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, message: Fetch) -> None:
         """Send one chunk of decisions. Compacted instances can be skipped, because every replica has executed them."""
@@ -157,8 +161,9 @@ class CatchUp(State):
         # If ``start`` is undecided, the peer is only polling, and the later decisions are probably on their way to it.
         if found and (epaxos._is_committed(message.start) or command_bytes(found[0].command) <= chunk_bytes(ctx)):
             budget = link_filling_chunk_bytes(ctx, epaxos.cluster.round_trip_ns(epaxos.me, epaxos.cluster.size))
-            count = count_fitting([commit.command for commit in found], budget)
-            ctx.send_catch_up(source, Committed(tuple(found[:count]), count < len(found) or end in log), synced=True)
+            for commits in self.streams.split(ctx, source, found, budget):
+                more = commits[-1] is not found[-1] or end in log
+                ctx.send_catch_up(source, Committed(commits, more), synced=True)
 
     def on_committed(self, epaxos: EPaxosCore, ctx: Context, source: int, message: Committed) -> None:
         """Learn a chunk of decisions and request the next.
@@ -173,7 +178,8 @@ class CatchUp(State):
             self.advancing.add(row)
             if message.more:
                 number = first_missing(epaxos, row, last + 1)
-                self.fetch(epaxos, ctx, row if self._leader_can_send(epaxos, row, number) else source, row, number)
+                next_source = row if self._leader_can_send(epaxos, row, number) else source
+                self.fetch(epaxos, ctx, next_source, row, number, synced=True)
 
     def _leader_can_send(self, epaxos: EPaxosCore, row: int, number: int) -> bool:
         """Whether the row's leader should take over a series of fetches that another peer has begun.

@@ -29,7 +29,7 @@ The papers leave the following choices open.
   ``max_behind``). This is safe because an acceptor may ignore any Prepare (PMS section 2.2).
 - *Learning.* Accept and Heartbeat carry the leader's ``slot_out`` in the field ``committed``. A follower fetches
   missing values (Fetch, Chosen) at one chunk per round trip. A chunk is a fixed number of bytes
-  (common/flow_control.py).
+  (common/flow_control.py). What the leader has withheld from a lagging follower, it sends unasked (withheld.py).
 - *Retransmission.* Links are FIFO, so a proposal is considered lost when a later one is chosen first. It is also
   considered lost if it stays in flight for a whole retry interval in which no slot is executed. Lost proposals are
   retransmitted at one chunk per round trip.
@@ -67,11 +67,13 @@ from consensus_bench.protocols.common.flow_control import (
     chunk_bytes,
     command_bytes,
     count_fitting,
+    is_paced,
     urgent_chunk_bytes,
 )
 from consensus_bench.protocols.common.quorums import majority
 from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.common.slots import CHOSEN, FIRST_SLOT, Slots
+from consensus_bench.protocols.multi_paxos.withheld import Withheld
 
 FOLLOWER: Final = "follower"
 CANDIDATE: Final = "candidate"
@@ -82,7 +84,7 @@ MAX_COMMANDS: Final = 256
 MAX_BEHIND: Final = 256
 """The default of the option ``max_behind``, at which a candidate may lack one chunk of data."""
 MAX_CHOSEN: Final = 4096
-"""Maximum number of slots in one Chosen. A lagging replica receives one such message per round trip."""
+"""Maximum number of slots in one Chosen."""
 
 
 # --- messages ---------------------------------------------------------------------------------------------------------
@@ -204,7 +206,7 @@ class MultiPaxosCore(Replica):
         "awaits_chunk", "election_ns", "everyone", "fetching", "forwarded", "heartbeat_ns", "leader", "log",
         "lost_below", "next_slot", "pending", "phase1_quorum", "phase2_quorum", "promised", "promises", "proposed",
         "queue", "resend_below", "resent_before", "resent_last", "retry_ns", "role", "sessions", "slot_out",
-        "slot_out_on_disk", "votes", "window",
+        "slot_out_on_disk", "votes", "window", "withheld",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = (
         "election_ns", "everyone", "heartbeat_ns", "phase1_quorum", "phase2_quorum", "retry_ns",
@@ -212,6 +214,7 @@ class MultiPaxosCore(Replica):
     # Metadata for drivers and checkers (contract/replica.py).
     name = "multi-paxos-core"
     adopts = "entry"
+    paces_catch_up = True
     options_type = CoreOptions
     messages: ClassVar[tuple[type[Message], ...]] = (
         Forward, Prepare, Promise, Accept, Accepted, Nack, Heartbeat, Fetch, Chosen,
@@ -276,6 +279,8 @@ class MultiPaxosCore(Replica):
         self.resent_last = self.resent_before = 0
         """For the retransmitted chunk in flight, ``resent_last`` is the slot of its last proposal and ``resent_before``
         is the value of ``next_slot`` when it was sent. Both are 0 if no chunk is in flight."""
+        self.withheld: dict[int, Withheld] = {}
+        """By peer that has lagged, the slots that it was not sent at once."""
 
     def on_start(self, ctx: Context) -> None:
         """Start as a follower, or campaign if this replica is the designated first leader."""
@@ -461,9 +466,45 @@ class MultiPaxosCore(Replica):
         self.next_slot = slot + len(commands)
         self._accept(ctx, accept)
         ctx.send(self.me, Accepted(ballot, slot))
+        for peer in self.withheld:
+            self._send_withheld(ctx, peer)
 
     def _send_accept(self, ctx: Context, accept: Accept) -> None:
-        ctx.broadcast_unsynced(ctx.keeping_up(self.others, accept), accept)
+        self._send_or_withhold(ctx, self.others, accept, accept)
+
+    def _send_or_withhold(self, ctx: Context, peers: tuple[int, ...], message: Message, accept: Accept) -> None:
+        """Send ``message``, which has the commands of ``accept``, to those of ``peers`` that keep up."""
+        keeping_up = ctx.keeping_up(peers, message)
+        ctx.broadcast_unsynced(keeping_up, message)
+        if len(keeping_up) == len(peers):
+            return
+
+        for peer in peers:
+            if peer in keeping_up:
+                continue
+            if is_paced(ctx, peer):
+                self.withheld.setdefault(peer, Withheld()).add(accept.slot, accept.commands)
+            else:
+                self.withheld.pop(peer, None)  # it is unreachable, and will fetch all that it lacks
+
+    def _send_withheld(self, ctx: Context, peer: int) -> None:
+        """Send a peer the oldest commands that were withheld from it, as far as its credit and its link allow."""
+        withheld = self.withheld[peer]
+        withheld.skip_to(self.log.first)  # it will fetch a snapshot instead
+        while withheld.unsent and withheld.credit > 0:
+            first, end = withheld.unsent[0]
+            budget = min(withheld.credit, ctx.catch_up_room(peer))
+            if budget <= 0:
+                withheld.credit = min(withheld.credit, chunk_bytes(ctx))
+                return
+
+            if first < self.slot_out:
+                withheld.mark_sent(first, self._send_values(ctx, peer, first, min(end, self.slot_out), budget))
+            elif first in self.proposed:
+                ctx.send_unsynced(peer, self.proposed[first])
+                withheld.mark_sent(first, self.proposed[first].commands)
+            else:
+                return  # chosen, but an earlier slot is not
 
     def can_commit_with(self, peers: int) -> bool:
         """A leader needs a phase-2 quorum. While it retransmits, it cannot tell which acceptors will form one."""
@@ -617,20 +658,37 @@ class MultiPaxosCore(Replica):
             ctx.send_unsynced(source, Fetch(self.slot_out))
 
     def on_fetch(self, ctx: Context, source: int, message: Fetch) -> None:
-        """Send one chunk of chosen values."""
-        self._send_chosen(ctx, source, message.first)
+        """Send one chunk of chosen values, unless they are on their way."""
+        withheld = self.withheld.get(source)
+        if withheld is None:
+            self._send_chosen(ctx, source, message.first)
+            return
+
+        withheld.skip_to(self.log.first)
+        withheld.note_fetch(message.first)
+        if withheld.is_next():
+            withheld.credit = chunk_bytes(ctx)
+        elif not withheld.is_in_flight():
+            self._send_chosen(ctx, source, message.first)
+        self._send_withheld(ctx, source)
 
     def _send_chosen(self, ctx: Context, to: int, first: int) -> None:
         if first < self.slot_out:
-            values = self.log.values(first, min(first + MAX_CHOSEN, self.slot_out))
-            chunk = values[: count_fitting(values, chunk_bytes(ctx))]
-            ctx.send_catch_up(to, Chosen(self.promised, first, chunk, self.slot_out))
+            self._send_values(ctx, to, first, self.slot_out, chunk_bytes(ctx))
+
+    def _send_values(self, ctx: Context, to: int, first: int, end: int, budget: int) -> tuple[Command, ...]:
+        """Send and return the first chosen values in [``first``, ``end``) that fit into ``budget`` bytes."""
+        values = self.log.fitting(first, min(first + MAX_CHOSEN, end), budget)
+        ctx.send_catch_up(to, Chosen(self.promised, first, values, self.slot_out))
+        return values
 
     def on_chosen(self, ctx: Context, source: int, message: Chosen) -> None:
         """Learn the chosen values and request the next chunk."""
         if message.first >= self.fetching:
             self.awaits_chunk = False
         self._learn_chosen(ctx, message.ballot, message.first, message.commands)
+        if self.slot_out < message.committed and source == self.leader and message.ballot == self.promised:
+            self._advance(ctx, message.ballot, message.committed)  # as after a heartbeat, instead of fetching these
         self._continue_catch_up(ctx, source, message.committed)
         self.awaits_chunk = self.slot_out < message.committed
 
@@ -687,6 +745,8 @@ class MultiPaxosCore(Replica):
             self.queue = Fifo(commands + self.queue.waiting())
             self.proposed.clear()
             self.votes.clear()
+            for withheld in self.withheld.values():
+                withheld.unsent.clear()
             self.lost_below = self.resent_last = self.resent_before = 0
             ctx.cancel_timer("heartbeat")
         self.promises.clear()

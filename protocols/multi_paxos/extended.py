@@ -42,6 +42,7 @@ from consensus_bench.protocols.multi_paxos.core import (
     LEADER,
     Accept,
     Accepted,
+    Fetch,
     Forward,
     Heartbeat,
     MultiPaxosCore,
@@ -242,16 +243,16 @@ class ExtendedMultiPaxos(MultiPaxosCore):
 
     def _send_accept(self, ctx: Context, accept: Accept) -> None:
         if self.thrifty is None:
-            ctx.broadcast_unsynced(ctx.keeping_up(self.acceptors, accept), accept)
+            self._send_or_withhold(ctx, self.acceptors, accept, accept)
         else:
-            self.thrifty.propose(ctx, accept)
+            self.thrifty.send_accept(self, ctx, accept)
 
     def _announce(self, ctx: Context, accept: Accept) -> None:
         if self.thrifty is not None:
             self.thrifty.announce(self, ctx, accept)
         elif self.learners:
             commit = Commit(accept.ballot, accept.slot, accept.commands)
-            ctx.broadcast_unsynced(ctx.keeping_up(self.learners, commit), commit)
+            self._send_or_withhold(ctx, self.learners, commit, accept)
 
     def on_commit(self, ctx: Context, source: int, message: Commit) -> None:
         """Learn commands chosen without this replica. Like an Accept, the message resets the election timer."""
@@ -304,6 +305,11 @@ class ExtendedMultiPaxos(MultiPaxosCore):
         if self.slot_out >= self.snapshots.due:
             self.snapshots.take(self, ctx)
         self._plan_wake()
+
+    def on_fetch(self, ctx: Context, source: int, message: Fetch) -> None:
+        """Also note the sender's progress, even if nothing has to be sent."""
+        self.snapshots.retention.advance(ctx, source, message.first)
+        super().on_fetch(ctx, source, message)
 
     def _send_chosen(self, ctx: Context, to: int, first: int) -> None:
         if self.repair.lost_state:

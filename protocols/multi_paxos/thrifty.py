@@ -44,8 +44,13 @@ class Thrifty(State):
         self.quorum = tuple([r for r in self.rotation.ranked() if r in paxos.acceptors][: paxos.phase2_quorum - 1])
         self.rotation.use(self.quorum)
 
-    def propose(self, ctx: Context, accept: Accept) -> None:
+    def send_accept(self, paxos: ExtendedMultiPaxos, ctx: Context, accept: Accept) -> None:
         """Send ``accept`` to the quorum."""
+        self.recipients[accept.slot] = self.quorum
+        paxos._send_or_withhold(ctx, self.quorum, accept, accept)
+
+    def propose(self, ctx: Context, accept: Accept) -> None:
+        """Retired: use ``send_accept``, after which a lagging member need not fetch the commands."""
         self.recipients[accept.slot] = self.quorum
         ctx.broadcast_unsynced(ctx.keeping_up(self.quorum, accept), accept)
 
@@ -54,7 +59,7 @@ class Thrifty(State):
         recipients = self.recipients.pop(accept.slot, ())
         learners = tuple([r for r in paxos.others if r not in recipients])
         commit = Commit(accept.ballot, accept.slot, accept.commands)
-        ctx.broadcast_unsynced(ctx.keeping_up(learners, commit), commit)
+        paxos._send_or_withhold(ctx, learners, commit, accept)
 
     def on_heartbeat(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Measure round-trip times and choose the next quorum.

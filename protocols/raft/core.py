@@ -47,7 +47,13 @@ from consensus_bench.contract import (
     View,
     ns,
 )
-from consensus_bench.protocols.common.flow_control import CHUNK_BYTES, PROBE_BYTES, chunk_bytes, urgent_chunk_bytes
+from consensus_bench.protocols.common.flow_control import (
+    CHUNK_BYTES,
+    PROBE_BYTES,
+    chunk_bytes,
+    is_paced,
+    urgent_chunk_bytes,
+)
 from consensus_bench.protocols.common.quorums import majority
 from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.raft.former_keywords import FormerKeywords
@@ -193,6 +199,7 @@ class RaftCore(Replica):
     # Metadata for drivers and checkers (contract/replica.py).
     name = "raft-core"
     adopts = "log"
+    paces_catch_up = True
     options_type = CoreOptions
     messages: ClassVar[tuple[type[Message], ...]] = (
         Forward, RequestVote, Vote, AppendEntries, Appended, Conflict, Refused,
@@ -481,7 +488,7 @@ class RaftCore(Replica):
         if len(self.replicating) < len(self.others):
             for follower, progress in self.progress.items():
                 if progress.state == PAUSED:
-                    if follower in keeping_up:
+                    if follower in keeping_up or is_paced(ctx, follower):
                         progress.credit += log.size(prev_log_index + 1, len(entries))
                     self._send_missing(ctx, follower)
 
@@ -575,7 +582,7 @@ class RaftCore(Replica):
 
         The budget per round trip is one chunk plus the bytes appended in the meantime. The follower's backlog therefore
         shrinks by one chunk per round trip at any load, and the leader sends it only one chunk more than it sends an
-        up-to-date follower. One that cannot keep up with the load (``ctx.keeping_up``) is sent only the chunk.
+        up-to-date follower. One that cannot keep up with the load is sent as much of that as its link carries.
         """
         progress = self.progress[follower]
         match = self.match_index[follower]
@@ -585,8 +592,13 @@ class RaftCore(Replica):
 
         chunk_end = progress.chunk_end if match < progress.chunk_end else 0
         credit = progress.credit if chunk_end else self._chunk_bytes(ctx)
+        is_link_full = False
         while next_index <= min(last, end) and credit > 0:
-            sent = self._send_within(ctx, follower, next_index, end + 1 - next_index, credit)
+            budget = min(credit, self._room(ctx, follower))
+            if budget <= 0:
+                is_link_full = True
+                break
+            sent = self._send_within(ctx, follower, next_index, end + 1 - next_index, budget)
             assert sent > 0, f"no entries sent from index {next_index}, although the last index is {last}"
             credit -= self.log.size(next_index, sent)
             next_index += sent
@@ -595,12 +607,19 @@ class RaftCore(Replica):
             self._set_progress(follower, REPLICATE, 0)
             return
         self._set_progress(follower, PAUSED, next_index)
-        if chunk_end:
+        if is_link_full:
+            progress.chunk_end = chunk_end or next_index - 1
+            progress.credit = min(credit, chunk_bytes(ctx))
+        elif chunk_end:
             progress.chunk_end = chunk_end
             progress.credit = min(credit, 0)
         elif credit <= 0:
             progress.chunk_end = next_index - 1
             progress.credit = credit
+
+    def _room(self, ctx: Context, follower: int) -> int:
+        """Return how many bytes of its backlog the link to a follower takes now."""
+        return ctx.catch_up_room(follower)
 
     def _last_sendable(self, follower: int, next_index: int) -> int:
         """Return the last index that flow control allows for a follower that was sent all before ``next_index``."""
@@ -639,7 +658,7 @@ class RaftCore(Replica):
                 self._set_progress(follower, PAUSED, prev_log_index + 1)
 
     def _pause_lagging(self, keeping_up: tuple[int, ...], prev_log_index: int) -> None:
-        """Pause the followers that cannot keep up. They catch up once they have acknowledged what they were sent."""
+        """Pause the followers that cannot keep up. ``_send_missing`` then sends them what their links carry."""
         for follower in self.replicating:
             if follower not in keeping_up:
                 self._set_progress(follower, PAUSED, prev_log_index + 1)

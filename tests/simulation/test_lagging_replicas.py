@@ -16,6 +16,8 @@ from fault_worlds import PROTOCOLS, loaded
 from worlds import MS, geography
 
 from consensus_bench.simulation.clock import ProcessGenerator
+from consensus_bench.simulation.contents import commands_in
+from consensus_bench.simulation.hot_path import SimulatorContext
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.send_queues import SendQueues
 from consensus_bench.simulation.workload import Workload
@@ -217,6 +219,97 @@ def test_a_lag_ends_with_its_burst(protocol: str, case: str, monkeypatch: pytest
 
     world.env.run(until=world.env.now + 15 * SECOND_NS)
     assert len(set(commits(world))) == 1
+
+
+def copies_received(monkeypatch: pytest.MonkeyPatch) -> list[tuple[int, Any]]:
+    """Return a list that will hold the time and the ID of each value that p2 receives."""
+    received = []
+    deliver = SimulatorContext.deliver
+
+    def noting(context: SimulatorContext, event: Any, **keywords: Any) -> None:
+        if context.machine.me == 2 and context.machine.alive:
+            received.extend((event.arrive_ns, (c.client, c.sequence)) for c in commands_in(event.message) if c.size)
+        deliver(context, event, **keywords)
+
+    monkeypatch.setattr(SimulatorContext, "deliver", noting)
+    return received
+
+
+SLOW_PARTS = {
+    "window": (FAR, {}, 337 * 1024 / 0.3 / 32_200),
+    "disk": ((0, 20, 30), slow_disks(2), 1_250_000 / 32_000),
+}
+STREAMING = [
+    *[(protocol, {}) for protocol in ("raft", "multi-paxos")],
+    *[slow(protocol, {}) for protocol in ("epaxos", "atlas", "raft-etcd")],
+    *[slow(protocol, {"thrifty": True}) for protocol in ("raft", "multi-paxos")],
+    *[slow(protocol, {"batch_size": 3, "batch_ms": 10.0}) for protocol in ("raft", "multi-paxos")],
+    *[slow(protocol, {"learners": [2]}) for protocol in ("raft", "multi-paxos")],
+]
+
+
+@pytest.mark.interpreted
+@pytest.mark.parametrize(("protocol", "options"), STREAMING, ids=str)
+@pytest.mark.parametrize("part", slow_except(SLOW_PARTS, "window"))
+def test_a_lagging_replica_gets_each_value_once_as_fast_as_it_can_take_them(protocol, options, part, monkeypatch):
+    rtts_ms, costs, capacity = SLOW_PARTS[part]
+    received = copies_received(monkeypatch)
+    outcome = run(protocol, rtts_ms, costs, rate=70, seconds=7.0, options=options)
+    steady = [request for at_ns, request in received if 3.4 * SECOND_NS < at_ns <= 7 * SECOND_NS]
+    assert len(steady) / 3.6 == pytest.approx(capacity, rel=0.06)
+    assert len(set(steady)) == len(steady)
+    assert outcome.queue_ms < 700 and len(outcome.world.elections) <= 1
+
+
+@pytest.mark.interpreted
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", [*PROTOCOLS, "atlas", "mencius"])
+def test_a_replica_that_returns_is_sent_hardly_any_value_twice(protocol, monkeypatch):
+    """Its catch-up lasts for many retry intervals."""
+    received = copies_received(monkeypatch)
+    world = run(protocol, FAR, faults=["crash:p2@0.5+8"], rate=20, seconds=8.0).world
+    world.env.run(until=30 * SECOND_NS)
+    after_restart = [request for at_ns, request in received if at_ns > 8 * SECOND_NS]
+    assert len(set(commits(world))) == 1
+    assert 120 < len(after_restart) < 1.15 * len(set(after_restart))
+
+
+IN_MID_STREAM = {
+    "restart": ["crash:p2@1.5+0.5"],
+    "disk loss": ["crash:p2@1.5+0.5,disk=lose"],
+    "leader change": ["crash:p0@1.5+0.5"],
+    "hand-over": ["hand-over:p0@1.5,to=p1"],
+    "lost messages": ["dropping-link:p0|p2@1+2,rate=0.1"],
+    "duplicates": ["duplicating-link:p0|p2@1+2,delay=100ms"],
+    "reordering": ["reordering-link:p0|p2@1+2,rate=0.3,delay=100ms"],
+    "one-way partition": ["partition:p2>p0@1.5+0.6"],
+    "clock skew": ["clock-skew:p2@1.5,offset=-500ms"],
+}
+
+
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+@pytest.mark.parametrize("snapshot_every", [0, 40])
+@pytest.mark.parametrize("case", IN_MID_STREAM)
+@pytest.mark.slow
+def test_a_fault_in_mid_stream_stops_neither_the_quorum_nor_the_catch_up(protocol, snapshot_every, case):
+    options = {"snapshot_every": snapshot_every}
+    outcome = run(protocol, FAR, faults=IN_MID_STREAM[case], rate=60, seconds=12.0, options=options)
+    world = outcome.world
+    changes_leader = case in ("leader change", "hand-over")
+    assert outcome.median_ms < 60 and outcome.queue_ms < 1200
+    assert len(world.elections) == 1 + changes_leader
+
+    world.env.run(until=world.env.now + 40 * SECOND_NS)
+    assert len(set(commits(world))) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "least_s", "most_s"), [("raft", 3.5, 4.5), ("multi-paxos", 0.0, 1.5)])
+def test_only_raft_pauses_if_the_quorum_needs_a_lagging_follower(protocol, least_s, most_s):
+    """In 4 s at twice its capacity, the follower falls 4 s of its own time behind."""
+    world = run(protocol, FAR, faults=["crash:p1@4.25"], rate=72, seconds=11.0).world
+    answered_s = np.sort(world.operations.column("answered_ns")) / SECOND_NS
+    assert least_s < np.diff(answered_s[answered_s > 1]).max() < most_s
 
 
 @pytest.mark.parametrize(

@@ -191,6 +191,9 @@ class Member(Context):
         machines = self._ctx.keeping_up(tuple(self._machines_of(targets)), message)
         return tuple([self.number_of[machine] for machine in machines])
 
+    def catch_up_room(self, to: int) -> int:
+        return self._ctx.catch_up_room(self.machines[to])
+
     def send_delay_ns(self) -> int:
         return self._ctx.send_delay_ns()
 

@@ -55,7 +55,7 @@ def test_the_search_converges_from_a_bad_guess(capacity: float, error: float, ki
 def test_a_full_nic_is_not_extrapolated_while_replicas_catch_up(lags: bool, expected: float) -> None:
     usage = [Usage(0.1, 0.95, 0, 1, 1, 1, 1)]
     probe = Probe(1, replace(model(2000)(1000).numbers, usage=usage, lags=[Lag(100, lags)]))
-    assert (predicted(probe), probe.inconclusive) == (pytest.approx(expected), lags)
+    assert (predicted(probe), probe.competes_with_catch_up) == (pytest.approx(expected), lags)
 
 
 def test_a_system_that_never_saturates_gets_a_lower_bound() -> None:

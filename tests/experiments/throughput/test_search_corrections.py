@@ -19,6 +19,9 @@ from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.search import find_capacity, predicted
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 
+LAGS_LATE = ROUND | {"protocols": ["epaxos"]}
+"""A protocol that does not declare ``paces_catch_up``."""
+
 
 def with_lag(found, must_keep_up=()):
     numbers = replace(found.numbers, lags=[Lag(0), Lag(0), Lag(99, grows=True)], must_keep_up=[*must_keep_up])
@@ -96,33 +99,24 @@ def behind_a_late_lag(run):
 
 
 def test_a_search_and_an_estimate_and_their_sweeps_measure_after_the_lag():
-    [estimate] = [each for each in scorecard_searches(prepare(make_scenario(ROUND))) if each.as_configured]
-    for search in (planned(**ROUND, load_rates="auto"), estimate):
+    [estimate] = [each for each in scorecard_searches(prepare(make_scenario(LAGS_LATE))) if each.as_configured]
+    for search in (planned(**LAGS_LATE, load_rates="auto"), estimate):
         found = Findings(search, behind_a_late_lag)
         assert found.capacity.ops == pytest.approx(1500)
         levels = [(run.level, found.results[run.key].numbers) for run in found.runs if run.purpose == "load"]
         assert levels and all(numbers.backlog.grows == (rate > 1500) for rate, numbers in levels)
 
 
-@pytest.mark.parametrize(
-    ("reads", "after_lag", "is_repeated"),
-    [
-        (0, probe(1000, 1100, network_card=1), False),
-        (0.5, probe(1000, 1100, network_card=1), True),
-        (0.5, probe(1000, network_card=0.7), False),
-        (0, probe(1000, 1020, link=1), True),
-        (0, probe(1000, 950, link=1), False),
-    ],
-)
-def test_a_probe_that_is_unsettled_after_the_lag_is_repeated_again(reads, after_lag, is_repeated):
-    results = iter([probe(1000, 800, link=1.2, for_quorum={"link": 0.5}), after_lag, after_lag])
-    prober = Prober(planned(workload={"reads": reads}), system(lambda _: with_lag(next(results))))
+@pytest.mark.parametrize(("protocol", "runs"), [("epaxos", 2), ("raft", 1), ("multi-paxos", 1)])
+@pytest.mark.parametrize("first", [probe(1000, network_card=1), probe(1000, 800, link=1.2, for_quorum={"link": 0.5})])
+def test_only_a_protocol_whose_replicas_lag_late_is_measured_again(protocol, runs, first):
+    prober = Prober(planned(protocols=[protocol]), system(lambda _: with_lag(first)))
     prober.probe(1000)
-    assert len(prober.runs) == 2 + is_repeated
+    assert len(prober.runs) == runs
 
 
 def test_a_latency_run_waits_for_the_lag_although_its_own_start_looks_steady():
-    prober = Prober(planned(**ROUND), behind_a_late_lag)
+    prober = Prober(planned(**LAGS_LATE), behind_a_late_lag)
     prober.probe(800)
     prober.probe_with(prober.search.settings(600))
     assert prober.runs[-1].settings.warmup_s / 2 > 0.4 / (800 / 700 - 1)
@@ -130,7 +124,7 @@ def test_a_latency_run_waits_for_the_lag_although_its_own_start_looks_steady():
 
 def test_a_probe_in_which_the_lag_begins_is_repeated_from_where_it_ended():
     results = iter([probe(1300, 1040, network_card=1), probe(1300, network_card=0.8)])
-    prober = Prober(planned(), system(lambda _: with_lag(next(results))))
+    prober = Prober(planned(**LAGS_LATE), system(lambda _: with_lag(next(results))))
     assert not prober.probe(1300).saturated
     first, repeat = (run.settings for run in prober.runs)
     assert repeat.warmup_s / 2 == first.duration_s
@@ -159,15 +153,18 @@ def test_a_close_probe_with_slow_batches_is_lengthened_twice(latency_ms, runs):
     assert len(prober.runs) == runs
 
 
-@pytest.mark.parametrize(("lags", "expected"), [(False, 6250), (True, 5000)])
-def test_catch_up_is_checked_at_full_scale(lags, expected):
+@pytest.mark.parametrize(
+    ("protocol", "lags", "expected"), [("epaxos", False, 6250), ("epaxos", True, 5000), ("raft", True, 6250)]
+)
+def test_catch_up_is_checked_at_full_scale(protocol, lags, expected):
     def model(run):
         slowdown = run.level / run.settings.workload.rate
         served = min(run.level, 6250 if slowdown > 1 else 5000)
         found = probe(run.level / slowdown, served / slowdown, network_card=served / 6250)
-        return Result(run.key, [], (with_lag(found) if lags else found).numbers)
+        return Result(run.key, [], (with_lag(found) if lags and run.level > 6250 else found).numbers)
 
-    [search] = [each for each in scorecard_searches(prepare(make_scenario(ROUND))) if each.as_configured]
+    scenario = make_scenario(ROUND | {"protocols": [protocol]})
+    [search] = [each for each in scorecard_searches(prepare(scenario)) if each.as_configured]
     assert Findings(replace(search, before_sweep=True), model).capacity.ops == pytest.approx(expected)
 
 

@@ -390,10 +390,10 @@ def test_a_follower_stops_at_a_gap_and_fetches_it_once() -> None:
 
 
 def in_a_series_of_chunks():
-    """Return a follower that has executed slot 1, has accepted slot 2, and awaits the chunk from slot 2 on."""
+    """Return a follower that has executed slot 1, has accepted slot 2, and has asked a peer for the next chunk."""
     acceptor = follower()
     step(acceptor, Deliver(0, Accept((1, 0), 2, (B,), 1)))
-    assert sent(step(acceptor, Deliver(0, Chosen((1, 0), 1, (A,), 9))), Fetch) == [(0, Fetch(2))]
+    assert sent(step(acceptor, Deliver(2, Chosen((1, 0), 1, (A,), 9))), Fetch) == [(2, Fetch(2))]
     return acceptor
 
 
@@ -403,6 +403,21 @@ def test_a_follower_that_advances_meanwhile_starts_no_second_series_of_chunks():
     assert (committed(effects), sent(effects, Fetch)) == ([(2, B)], [])
     assert sent(step(acceptor, Deliver(0, Chosen((1, 0), 1, (A, B), 9))), Fetch) == []  # a duplicate
     assert sent(step(acceptor, Deliver(0, Chosen((1, 0), 2, (B, C), 9))), Fetch) == [(0, Fetch(4))]
+
+
+def test_a_chunk_from_the_leader_also_shows_which_accepted_slots_are_chosen():
+    acceptor = follower()
+    step(acceptor, Deliver(0, Accept((1, 0), 2, (B,), 1)))
+    effects = step(acceptor, Deliver(0, Chosen((1, 0), 1, (A,), 9)))
+    assert (committed(effects), sent(effects, Fetch)) == ([(1, A), (2, B)], [(0, Fetch(3))])
+
+
+def test_a_value_of_an_earlier_ballot_is_fetched_although_a_chunk_shows_that_its_slot_is_chosen():
+    acceptor = follower()
+    step(acceptor, Deliver(0, Accept((1, 0), 2, (B,), 1)))
+    step(acceptor, Deliver(2, Heartbeat((2, 2), 1)))
+    effects = step(acceptor, Deliver(2, Chosen((2, 2), 1, (A,), 9)))
+    assert (committed(effects), sent(effects, Fetch)) == ([(1, A)], [(2, Fetch(2))])
 
 
 def test_a_chunk_is_requested_again_only_after_a_whole_interval_without_progress():
