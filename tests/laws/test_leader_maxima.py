@@ -1,0 +1,116 @@
+"""Laws of a leader's maximum throughput, over seeded random settings. No accident of the code may decide it."""
+
+from __future__ import annotations
+
+import math
+import os
+import random
+from itertools import combinations
+
+import pytest
+from leader_maxima import closed_form, findings_of, search_for
+
+KB = 1024
+LEADERS = ("raft", "multi-paxos")
+CASES = int(os.environ.get("LAW_CASES", "12"))
+"""``LAW_CASES=100`` tries more settings."""
+SLOW_CASES = (0, 1)
+cases = pytest.mark.parametrize(
+    "case", [pytest.param(case, marks=[] if case in SLOW_CASES else [pytest.mark.xslow]) for case in range(CASES)]
+)
+pytestmark = pytest.mark.slow
+
+
+def drawn(case):
+    """Return the round trips in ms by pair of sites, and the other settings. The site a leads."""
+    rng = random.Random(case)
+    sites = "abcdefg"[: rng.choice([3, 3, 3, 5, 5, 7])]
+    reach_ms = rng.choice([10, 60, 200])
+    points = {site: (rng.uniform(0, reach_ms), rng.uniform(0, reach_ms / 2)) for site in sites}
+    rtts_ms = {(a, b): 1 + math.dist(points[a], points[b]) for a, b in combinations(sites, 2)}
+
+    size = round(16 * (200 * KB / 16) ** rng.random() ** 0.5)
+    follower = rng.choice(sites[1:])
+    users = rng.sample(sites, rng.randint(1, len(sites)))
+    slow_parts = {
+        "nothing": {},
+        "cpu": {rng.choice(["execute_us", f"sites.{follower}.receive_us"]): rng.uniform(100, 400)},
+        "disk": {f"sites.{follower}.disk_mbps": size * rng.uniform(0.002, 0.01)},
+        "link": {"link_mbps": (size + 200) * rng.uniform(0.002, 0.02)},
+        "window": {"tcp_window_kb": (size + 200) * reach_ms * rng.uniform(0.0002, 0.002)},
+    }
+    slowdown = 8 if size < 16 * KB else 1  # so that small values saturate after few operations
+    profile = {"receive_us": 6.5 * slowdown, "send_us": 6.5 * slowdown, "execute_us": 7.0 * slowdown}
+    return rtts_ms, {
+        "sites": list(sites),
+        "leader": "a",
+        "client_sites": [f"{site}={rng.randint(1, 4)}" for site in sorted(users)],
+        "size": size,
+        "read_percent": rng.choice([0, 0, 50, 90]),
+        "options": {"*": {"batch_size": rng.choice([1, 1, 10])}},
+        "profile": profile | slow_parts[rng.choice(list(slow_parts))],
+        "seed": case + 1,
+    }
+
+
+def maximum(protocol, rtts_ms, settings, folder):
+    table = folder / f"{len(list(folder.iterdir()))}.csv"
+    table.write_text("source,destination,rtt_ms\n" + "".join(f"{a},{b},{ms}\n" for (a, b), ms in rtts_ms.items()))
+    return findings_of(search_for(protocol, topology=str(table), **settings)).capacity.ops
+
+
+@cases
+def test_raft_and_multi_paxos_have_the_same_maximum(case, tmp_path):
+    raft, paxos = (maximum(protocol, *drawn(case), tmp_path) for protocol in LEADERS)
+    assert raft > 0
+    assert paxos == pytest.approx(raft, rel=0.05)
+
+
+@cases
+def test_a_slightly_longer_link_or_larger_value_moves_the_maximum_slightly(case, tmp_path):
+    rtts_ms, settings = drawn(case)
+    protocol = LEADERS[case % 2]
+    before = maximum(protocol, rtts_ms, settings, tmp_path)
+    if case // 2 % 2:
+        settings["size"] = math.ceil(1.02 * settings["size"])
+    else:
+        rtts_ms["a", random.Random(case).choice(settings["sites"][1:])] *= 1.02
+    assert before > 0
+    assert maximum(protocol, rtts_ms, settings, tmp_path) == pytest.approx(before, rel=0.08)
+
+
+@pytest.mark.xslow
+@pytest.mark.parametrize("protocol", LEADERS)
+def test_the_maximum_has_no_step_where_a_follower_begins_to_lag(protocol, tmp_path):
+    """The window carries half of the NIC at 56.3 ms. Beyond that, the clients get what the far link cannot take."""
+    settings = {"sites": ["a", "b", "c"], "leader": "a", "size": 64 * KB}
+    for far_ms in (55, 57, 59, 70):
+        copies, link = 980e6 / 8 / (64 * KB + 200), 3370 * KB / (far_ms / 1000) / (64 * KB + 200)
+        found = maximum(protocol, {("a", "b"): 10, ("a", "c"): far_ms, ("b", "c"): far_ms}, settings, tmp_path)
+        assert found == pytest.approx(max(copies / 2, copies - link), rel=0.03)
+
+
+ATLANTIC = {"sites": "Virginia,London,Frankfurt", "size": 64 * KB}
+FAR_FOLLOWERS = {
+    "200 KB": ATLANTIC | {"size": 200 * KB},
+    "forwarding": ATLANTIC | {"client_sites": "Virginia=4,London,Frankfurt"},
+    "half reads": ATLANTIC | {"client_sites": "Virginia=4,London,Frankfurt", "read_percent": 50},
+    "two far followers": {"sites": "Frankfurt,London,Paris,Mumbai,Oregon", "size": 200 * KB},
+    "slow disk": {"sites": "Virginia,Ohio,Montreal", "size": 64 * KB, "profile": {"sites.Montreal.disk_mbps": 300}},
+}
+
+
+@pytest.mark.xslow
+@pytest.mark.parametrize("protocol", LEADERS)
+@pytest.mark.parametrize("name", FAR_FOLLOWERS)
+def test_a_lagging_follower_takes_what_its_link_and_disk_carry(name, protocol):
+    search = search_for(protocol, **FAR_FOLLOWERS[name])
+    assert findings_of(search).capacity.ops == pytest.approx(closed_form(search), rel=0.03)
+
+
+@pytest.mark.xslow
+@pytest.mark.parametrize("protocol", ["epaxos", "atlas"])
+def test_the_only_proposer_without_a_leader_has_the_maximum_of_a_leader(protocol):
+    settings = ATLANTIC | {"client_sites": "London"}
+    expected = closed_form(search_for("raft", **settings))
+    assert findings_of(search_for(protocol, **settings)).capacity.ops == pytest.approx(expected, rel=0.04)
