@@ -1,5 +1,6 @@
 """Data frames, arrays and dicts of shares give the results of the same values in a file or a list."""
 
+import io
 import shutil
 
 import hypothesis
@@ -128,6 +129,32 @@ def test_a_dict_of_dicts_is_read_by_its_numbers():
 
 def test_numbers_in_sites_name_the_rows_of_an_array_in_order(rtt):
     assert saved_topology(topology=rtt.to_numpy(), sites=["2", "0", "1"]).rtt("2", "0") == 8
+
+
+def without_header(text):
+    return pd.read_csv(io.StringIO(text), header=None)
+
+
+@pytest.mark.parametrize(
+    ("sites", "names"), [(["2", "0", "1"], "201"), (SITES, SITES), ((), ["site1", "site2", "site3"])]
+)
+def test_the_numbers_that_pandas_adds_are_no_names(sites, names):
+    frame = without_header("0,10,80\n10,0,60\n80,60,0")
+    a, b, c = names
+    for each in (frame, pd.DataFrame(frame.to_numpy())):
+        found = saved_topology(topology=each, sites=sites)
+        assert [found.rtt(a, b), found.rtt(a, c), found.rtt(b, c)] == [10, 80, 60]
+
+
+def test_the_numbers_in_a_files_header_are_names():
+    frame = pd.read_csv(io.StringIO(",0,1,2\n0,0,10,80\n1,10,0,60\n2,80,60,0"), index_col=0)
+    assert saved_topology(topology=frame, sites=["2", "0", "1"]).rtt("2", "0") == 80
+
+
+def test_three_pairs_without_a_header_are_no_matrix():
+    pairs = without_header("a,b,10\na,c,80\nb,c,60")
+    for frame in (pairs, pairs.sort_values(2)):
+        assert saved_topology(topology=frame).rtt("a", "c") == 80
 
 
 def test_a_manifest_knows_whether_its_table_needed_an_assumption(rtt):
