@@ -8,6 +8,7 @@ import gc
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
 from enum import Enum
+from inspect import getattr_static, isdatadescriptor
 from logging import Logger
 from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType, NoneType
@@ -72,32 +73,61 @@ def _data(value: Any, other: object) -> Sequence[object]:
     """Like ``_parts``, but without what depends on the version of Python: instructions, and what it adds to a class."""
     if isinstance(value, FunctionType):
         used = sorted(dict(_globals_read(value.__code__, value.__globals__)).items())
-        return used, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)
+        return _place(value.__code__), used, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)
     if isinstance(value, type):
         own = {name: item for name, item in vars(value).items() if name[:2] != "__" or isinstance(item, FunctionType)}
-        return value.__bases__, dict(sorted(own.items())), getattr(value, "__struct_defaults__", ())
+        return value.__name__, value.__bases__, dict(sorted(own.items())), getattr(value, "__struct_defaults__", ())
     return [str(value)] if isinstance(value, PurePath) else _parts(value, other)
 
 
-def _globals_read(code: CodeType, scope: dict[str, Any]) -> Iterator[tuple[str, object]]:
-    """Yield the name and value of each global that ``code`` reads. Of a module, only the attribute counts."""
-    name = ""
-    value = None
-    for each in dis.get_instructions(code):
-        if each.opname in _PADDING:
-            continue
-        if each.opname in ("LOAD_ATTR", "LOAD_METHOD") and name and isinstance(value, ModuleType):
-            name += f".{each.argval}"
-            value = getattr(value, each.argval, None)
-            continue
+def _place(code: CodeType) -> tuple[str, int, int]:
+    """Tell apart the functions among which an argument may choose. Lambdas may share a line."""
+    column = max(end or 0 for *_, end in code.co_positions()) if code.co_name == "<lambda>" else 0
+    return code.co_name, code.co_firstlineno, column
 
-        if name:
-            yield name, value
-        is_global = each.opname in ("LOAD_GLOBAL", "LOAD_NAME") and not each.argval.startswith("__")
-        name = each.argval if is_global and each.argval in scope else ""
-        value = scope.get(name)
+
+def _globals_read(code: CodeType, scope: dict[str, Any]) -> Iterator[tuple[str, object]]:
+    """Yield the name and value of each global that ``code`` reads.
+
+    Of ``ARGS.delay`` or ``CONFIG["delay"]``, only that field counts, because another may be the number of the shard.
+    """
+    steps = [each for each in dis.get_instructions(code) if each.opname not in _PADDING]
+    for number, each in enumerate(steps):
         if isinstance(each.argval, CodeType):
             yield from _globals_read(each.argval, scope)
+        elif each.opname in ("LOAD_GLOBAL", "LOAD_NAME") and each.argval in scope and each.argval[:2] != "__":
+            yield _field_read(each.argval, scope[each.argval], steps[number + 1 :])
+
+
+def _field_read(name: str, value: Any, steps: Sequence[dis.Instruction]) -> tuple[str, object]:
+    """Follow the attributes and constant keys that ``steps`` begin by reading from ``value``."""
+    match [(each.opname, each.argval, each.argrepr) for each in steps[:2]]:
+        case [("LOAD_CONST", key, _), ("BINARY_SUBSCR", _, _) | (_, _, "[]")] if _has_key(value, key):
+            return _field_read(f"{name}.{key!r}", value[key], steps[2:])
+        case [("LOAD_ATTR" | "LOAD_METHOD", "get", _), ("LOAD_CONST", key, _)] if _is_looked_up(value, steps[2:]):
+            return f"{name}.get({key!r})", [value[key]] if key in value else []
+        case [("LOAD_ATTR" | "LOAD_METHOD", attribute, _), _] if _is_field(value, attribute):
+            return _field_read(f"{name}.{attribute}", getattr(value, attribute), steps[1:])
+    return name, value
+
+
+def _has_key(value: object, key: object) -> bool:
+    return type(value) is dict and isinstance(key, str) and key in value
+
+
+def _is_looked_up(value: object, steps: Sequence[dis.Instruction]) -> bool:
+    """Whether ``steps`` finish a call of a dict's ``get``, with at most a constant as its default."""
+    after_default = next(each for each in steps if each.opname not in ("LOAD_CONST", "LOAD_SMALL_INT"))
+    return type(value) is dict and after_default.opname in ("PRECALL", "CALL")
+
+
+def _is_field(value: object, attribute: str) -> bool:
+    """Whether reading the attribute runs no code, which could read the other attributes."""
+    if isinstance(value, ModuleType):
+        return hasattr(value, attribute)
+    stored = getattr_static(value, attribute, None)
+    is_slot = isdatadescriptor(stored) and not isinstance(stored, property) and hasattr(value, attribute)
+    return is_slot or (attribute in getattr(value, "__dict__", ()) and not hasattr(stored, "__get__"))
 
 
 def _parts(value: Any, other: object) -> Sequence[object]:
