@@ -13,6 +13,9 @@ from consensus_bench.simulation.process_loading import find_process
 
 SECONDS = pd.to_datetime(["2026-03-28 12:00", "2026-03-29 12:00"]).as_unit("ns")
 AS_TEXT = {
+    "scalar": np.float32(0.1),
+    "infinite scalar": np.float64("-inf"),
+    "unsigned": np.uint64(2**63),
     "floats": np.array([[1.5, np.nan], [np.inf, -0.0]]),
     "stored by columns": np.ones((2, 3), np.int8, order="F"),
     "frame": pd.DataFrame({"hour": [3, 9], "load": [0.1, np.nan], "site": ["a", "b"]}),
@@ -27,7 +30,6 @@ PICKLED = {
     "time in a zone": SECONDS.tz_localize("Europe/Berlin")[0],
     "index": SECONDS,
     "time of NumPy": np.datetime64("2026-01-01", "ns"),
-    "scalar": np.float32(0.1),
     "structured": np.array([(1, 2.5)], [("hour", int), ("load", float)]),
     "empty": np.empty((0, 3)),
     "masked": np.ma.array([1, 2], mask=[0, 1]),
@@ -63,6 +65,12 @@ def test_a_copy_has_the_values_and_types(name):
 
 def test_an_array_that_cannot_be_copied_is_used_itself():
     value = np.array([lambda: 1])
+    assert next(find_process(spec_with(value))(None)) is value
+
+
+@pytest.mark.parametrize("generator", [np.random.default_rng, np.random.RandomState])
+def test_a_random_generator_is_used_itself(generator):
+    value = generator(1)
     assert next(find_process(spec_with(value))(None)) is value
 
 
