@@ -23,6 +23,8 @@ _BOOKKEEPING: Final = frozenset({
 """Attributes that do not affect a class or function once it is defined."""
 _PADDING: Final = ("PUSH_NULL", "NOP", "EXTENDED_ARG")
 """The same text compiles to more or fewer of these instructions in a notebook's cell than in a file."""
+_LOOKAHEAD: Final = 20
+"""How many instructions after a global may select one of its fields."""
 
 
 def alike(live: object, saved: object) -> bool:
@@ -96,7 +98,7 @@ def _globals_read(code: CodeType, scope: dict[str, Any]) -> Iterator[tuple[str, 
         if isinstance(each.argval, CodeType):
             yield from _globals_read(each.argval, scope)
         elif each.opname in ("LOAD_GLOBAL", "LOAD_NAME") and each.argval in scope and each.argval[:2] != "__":
-            yield _field_read(each.argval, scope[each.argval], steps[number + 1 :])
+            yield _field_read(each.argval, scope[each.argval], steps[number + 1 : number + _LOOKAHEAD])
 
 
 def _field_read(name: str, value: Any, steps: Sequence[dis.Instruction]) -> tuple[str, object]:
@@ -117,8 +119,8 @@ def _has_key(value: object, key: object) -> bool:
 
 def _is_looked_up(value: object, steps: Sequence[dis.Instruction]) -> bool:
     """Whether ``steps`` finish a call of a dict's ``get``, with at most a constant as its default."""
-    after_default = next(each for each in steps if each.opname not in ("LOAD_CONST", "LOAD_SMALL_INT"))
-    return type(value) is dict and after_default.opname in ("PRECALL", "CALL")
+    others = (each.opname for each in steps if each.opname not in ("LOAD_CONST", "LOAD_SMALL_INT"))
+    return type(value) is dict and next(others, "") in ("PRECALL", "CALL")
 
 
 def _is_field(value: object, attribute: str) -> bool:
