@@ -152,6 +152,10 @@ def test_a_moved_folder_repeats_without_its_inputs(command, settings, monkeypatc
         assert table.read_bytes() == Path("again", table.name).read_bytes(), table.name
     assert cb.diff("moved", "again").settings == {}
 
+    in_place = run("moved/scenario.toml", jobs=1, out="moved")
+    assert in_place.scores.equals(scores)
+    assert in_place.reused or command == "compare"  # a comparison with a trace always runs again
+
     shutil.rmtree("moved")
     assert run("again/scenario.toml", jobs=1, out="third").scores.equals(scores)
 
