@@ -142,6 +142,17 @@ def test_no_probe_exceeds_a_swamped_pilot():
     assert max(each.offered_ops for each in others) <= prober.ceiling == pilot.offered_ops
 
 
+@pytest.mark.parametrize(("batch_size", "served", "runs"), [(10, 0.98, 2), (10, 0.95, 1), (1, 0.98, 1)])
+def test_a_close_probe_with_batches_is_repeated(batch_size, served, runs):
+    def probe_at(rate):
+        found = probe(rate, served * rate, cpu=1)
+        return replace(found, numbers=replace(found.numbers, backlog=replace(found.numbers.backlog, grows=True)))
+
+    prober = Prober(planned(options={"*": {"batch_size": batch_size}}), system(probe_at))
+    prober.probe(8000)
+    assert len(prober.runs) == runs
+
+
 @pytest.mark.parametrize(("latency_ms", "runs"), [(50, 2), (1000, 3)])
 def test_a_close_probe_with_slow_batches_is_lengthened_twice(latency_ms, runs):
     def probe_at(rate):
