@@ -42,6 +42,7 @@ from consensus_bench.protocols.multi_paxos.core import (
     LEADER,
     Accept,
     Accepted,
+    Chosen,
     Fetch,
     Forward,
     Heartbeat,
@@ -305,6 +306,12 @@ class ExtendedMultiPaxos(MultiPaxosCore):
         if self.slot_out >= self.snapshots.due:
             self.snapshots.take(self, ctx)
         self._plan_wake()
+
+    def on_chosen(self, ctx: Context, source: int, message: Chosen) -> None:
+        """Also estimate the leader's load, because a lagging follower gets no Accept."""
+        if self.batches and source == self.leader and message.commands:
+            self.forwarder.observe(ctx, len(message.commands), message.commands[0])
+        super().on_chosen(ctx, source, message)
 
     def on_fetch(self, ctx: Context, source: int, message: Fetch) -> None:
         """Also note the sender's progress, even if nothing has to be sent."""
