@@ -1,5 +1,6 @@
 """Default lengths follow the round trips. Here a round takes 5 ms: 3 ms between zones, and two fsyncs of 1 ms."""
 
+import json
 import shlex
 
 import pytest
@@ -340,3 +341,27 @@ def test_leases_without_reads_change_no_length():
     writes = {"sites": LEASES["sites"], "clients": 200}
     with_leases, without = (read_scenario(None).settings(Scenario, writes | each) for each in ({"read_by": "best"}, {}))
     assert lengths(with_leases) == lengths(without)
+
+
+@pytest.mark.parametrize(("stored_s", "is_kept"), [(16, True), (7.2, False), (12, False)])
+def test_a_folder_whose_runs_were_not_shortened_for_lease_reads_still_takes_its_command(tmp_path, stored_s, is_kept):
+    stored = read_scenario(None).settings(Scenario, LEASES | {"duration": stored_s})
+    (tmp_path / "manifest.json").write_text(json.dumps({"scenario": stored.identity()}))
+    again = read_scenario(None).settings(Scenario, LEASES | {"out": str(tmp_path)})
+    assert again.duration == (16 if is_kept else 7.2)
+    assert (again.identity() == stored.identity()) == (stored_s != 12)
+
+
+@pytest.mark.parametrize(("saved", "flags", "duration_s"), [(True, {}, 16), (True, {"runs": 3}, 7.2), (False, {}, 7.2)])
+def test_a_saved_study_with_lease_reads_keeps_its_full_length(tmp_path, saved, flags, duration_s):
+    file = tmp_path / "scenario.toml"
+    file.write_text(
+        'version = 14\nkind = "study"\nsites = ["Paris", "London", "Montreal"]\nprotocols = ["raft"]\nseeds = 3\n'
+        'workload.preset = "ycsb-b"\noptions."*".reads = "best"\nvary.size = [16]\n'
+        + ("defaults.raft.heartbeat_ms = 100.0" if saved else "")
+    )
+    options = read_scenario(file).settings(StudyOptions, flags)
+    study = prepare_study(options.data, options=options)
+    assert {run.work.scenario.duration for run in study.runs.values()} == {duration_s}
+    assert study.chosen.get("duration") == (None if duration_s == 16 else duration_s)
+    assert "chosen" not in study.identity()
