@@ -23,8 +23,8 @@ from consensus_bench.verification.parsing.recorded import Recorded, Source
 from consensus_bench.verification.parsing.records import json_records, parse_records
 from consensus_bench.verification.parsing.tables import csv_records
 
-_MAX_BYTES: Final = 1_000_000_000
-"""About eight million operations in EDN. Checking takes five times a file's size in memory, or more."""
+_MAX_BYTES: Final = 2_000_000_000
+"""Checking takes twice a file's size in memory if its values are large, and nine times if they are small."""
 _ETCD_CLIENTS: Final = "client-*/operations.json"
 _EXPECTED: Final = "a history in EDN, JSON or CSV, a Jepsen log, or the folder of an etcd robustness report"
 

@@ -165,6 +165,6 @@ def test_every_encoding_gives_the_same_verdict(tmp_path: Path, encoding: str) ->
 def test_a_history_beyond_the_limit_is_refused_unread(tmp_path: Path) -> None:
     path = tmp_path / "history.edn"
     with path.open("wb") as file:
-        file.truncate(1_000_000_001)  # sparse
-    with pytest.raises(ConfigError, match="1000 MB"):
+        file.truncate(2_000_000_001)  # sparse
+    with pytest.raises(ConfigError, match="2000 MB"):
         read_history(path)
