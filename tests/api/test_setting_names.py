@@ -262,6 +262,7 @@ def test_every_flag_is_in_the_signature_with_the_same_default(command):
 
 
 @pytest.mark.parametrize("command", COMMANDS)
+@pytest.mark.usefixtures("fresh_help_flags")
 def test_the_short_help_fits_in_70_lines(command):
     assert len(CliRunner().invoke(group, [command, "-h"], terminal_width=78).stdout.splitlines()) <= 70
 

@@ -12,6 +12,8 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 
+pytestmark = pytest.mark.usefixtures("fresh_help_flags")
+
 
 def help_of(*words):
     return CliRunner().invoke(group, words, terminal_width=200, catch_exceptions=False).stdout
