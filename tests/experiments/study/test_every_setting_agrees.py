@@ -28,11 +28,15 @@ from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import CapacitySearch, FaultTrial, Simulation
 from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.checks import general_warnings
+from consensus_bench.report.common.outcomes.impact import outage_text
 from consensus_bench.report.common.pages.page import Table
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.memo import remembering
+from consensus_bench.report.study.ranking import value_words
+from consensus_bench.report.study.sites import site_tables
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.workload import Workload
 
@@ -131,6 +135,7 @@ class Shown(NamedTuple):
     table: Table
     manifests: list[Manifest]
     undecided: int
+    at_fault_site: list[dict[str, str]]
 
 
 @cache
@@ -143,7 +148,22 @@ def shown(kind, settings):
 def read(run):
     manifests = [*run.manifests.values()] if run.recorded.kind == "study" else [run.recorded]
     table = run.summary_section().headline[0]
-    return Shown(run.scores, run.winners, run.notes, table, manifests, len(run.recorded.undecided))
+    at_fault_site = details_at_fault_site(run) if run.recorded.kind == "study" else []
+    return Shown(run.scores, run.winners, run.notes, table, manifests, len(run.recorded.undecided), at_fault_site)
+
+
+def details_at_fault_site(study):
+    """Return what ``--details`` prints for the fault's site, by combination and protocol."""
+    found = [{} for _ in study.points]
+    for table in site_tables(study, study.headline) if study.kind == "failover" else ():
+        for point, hit in study.fault_site_trials.items():
+            [label] = [value_words(value, key) for key, value in study.settings_at[point].items()]
+            for name, sites in hit.groupby("protocol", observed=True)["site"]:
+                [row] = [row for row in table.rows if row[0] == name and {"any", label} & {*row[1].split("; ")}]
+                if sites.nunique() == 1:  # otherwise no column has only the trials that hit its site
+                    column = table.columns.index(study.places.city(sites.iloc[0]))
+                    found[study.points.index(point)][display_name(name)] = row[column]
+    return found
 
 
 def flag(kind, name, value, given):
@@ -213,6 +233,25 @@ def assert_same_cells(row, command):
             assert numbers(row[name].partition("(")[0]) <= numbers(printed)
 
 
+def assert_same_at_fault_site(details, command):
+    """A study gives the median in ms, or the range of its seeds if they differ widely."""
+    medians = [row for row in command.table.rows if "fault's site, median" in row[0]]
+    if not medians or "writes" in command.table.columns[0]:
+        return
+
+    assert details, "--details lacks the fault's site"
+    for name, cell in details.items():
+        printed = medians[0][command.table.columns.index(name)].removeprefix("~")
+        if " to " in cell:
+            low_ms, high_ms = (float(each.replace(",", "")) for each in cell.split(" to "))
+            assert low_ms - 50 <= 1000 * float(printed.removesuffix(" s")) <= high_ms + 50
+        elif cell == "does not recover":
+            assert printed == cell
+        else:
+            ms = float(cell.replace(",", ""))  # rounded already
+            assert printed in (outage_text(max(0, ms - 0.5)), outage_text(ms), outage_text(ms + 0.5))
+
+
 def assert_same_notes(study, number, command):
     [manifest] = command.manifests
     assert cluster_lines(study.manifests[number]) == cluster_lines(manifest)
@@ -260,4 +299,5 @@ def test_a_study_shows_what_its_command_shows(kind, name, entry):
         assert_same_scores(cells[number], command, seeds)
         if seeds == 1 or kind == "failover":
             assert_same_cells(dict(zip(study.table.columns, study.table.rows[number], strict=True)), command)
+            assert_same_at_fault_site(study.at_fault_site[number], command)
             assert ours["values"] == {key: pytest.approx(each, rel=1e-3) for key, each in theirs["values"].items()}

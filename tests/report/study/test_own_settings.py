@@ -15,6 +15,7 @@ from consensus_bench.report.common.outcomes.caveats import COORDINATED_OMISSION
 from consensus_bench.report.study.curves import PlotSpec
 from consensus_bench.report.study.query import curves
 from consensus_bench.report.study.sections import StudyReport
+from consensus_bench.report.study.sites import site_tables
 
 CLUSTER = {"protocols": ["multi-paxos"], "sites": ["Virginia", "Dublin", "Tokyo"]}
 
@@ -81,6 +82,8 @@ def test_crashed_clients_have_no_downtime_and_faults_keep_their_name(tmp_path, m
     assert not study.results["given_up"].any()
     assert study.downtimes()["fault_site_ms"].isna().tolist() == [True, False]
     assert not any("(" in cell for _, cell in study.brief().table.rows)
+    [by_site] = site_tables(study, study.headline)
+    assert [row.count("n/a") for row in by_site.rows] == [1, 0]
 
     names = ["crash-site:leader", "crash-leader"]
     assert [each["where"]["fault"] for each in study.winners] == study.scores.reset_index()["fault"].tolist() == names
