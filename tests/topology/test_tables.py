@@ -241,7 +241,7 @@ def test_the_matrix_that_the_command_prints_can_be_read_again(tmp_path: Path) ->
             "from\tto\tus\na\tb\t71.300\n",
             ":2: '71.300' may be 71300 or 71.300: write 71300 for the integer, or append a zero (71.3000)",
         ),
-        ('from,to,ms\na,b,83.5\nb,c,"1,234.5"\n', ":3: '1,234.5' here but '83.5'"),
+        ('from,to,ms\na,b,83.5\nb,c,"1,234.5"\n', ":3: '1,234.5' has a thousands separator"),
         ("from,to,ms\na,b,about 80\n", ":2: 'about 80'"),
         ("from,to,distance_ms\na,b,80 km\n", "no latency table"),
         ("from,to,latency,rtt\na,b,80,81\n", ":1: 'latency' and 'rtt'"),

@@ -174,7 +174,7 @@ def probe(served=100, grows=False, lags=False, **used):
         (probe(99, grows=True, link=0.97), (0.97, 1, "network"), True, True),
         (probe(99, grows=True, link=0.98), (0.98, 1, "network"), True, False),
         (probe(50, grows=True, link=0.97), (0.97, 1, "network"), True, False),
-        (probe(lags=True, network_card=0.91), (0.91, 1, "network"), False, True),
+        (probe(lags=True, network_card=0.91), (0.91, 1, "network"), False, False),
         (probe(lags=True, network_card=0.9), (0.9, 1, "network"), False, False),
         (probe(network_card=0.91), (0.91, 1, "network"), False, False),
     ],
