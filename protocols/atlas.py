@@ -718,7 +718,8 @@ class Atlas(Replica):
         if not missing:
             ctx.send_catch_up(source, Fetched(()), synced=True)
             return
-        for commits in self.streams.split(ctx, source, missing, chunk_bytes(ctx)):
+        budget = chunk_bytes(ctx) + command_bytes(missing[0].command) - 1  # the last value may exceed the chunk
+        for commits in self.streams.split(ctx, source, missing, budget):
             ctx.send_catch_up(source, Fetched(commits), synced=True)
 
     def on_fetched(self, ctx: Context, source: int, message: Fetched) -> None:

@@ -125,8 +125,8 @@ class Context:
     def catch_up_room(self, to: ReplicaId) -> int:
         """Return how many bytes the link and the disk of a lagging replica can take without a long queue.
 
-        It is 0 while they are full, as a socket's send buffer would be. It is ``sys.maxsize`` for a replica that
-        keeps up or is unreachable.
+        It is 0 while they are full, as a socket's send buffer would be. It is ``sys.maxsize`` for a replica that is
+        unreachable, or that keeps up and has no long queue.
         """
         return sys.maxsize
 

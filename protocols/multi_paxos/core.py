@@ -476,12 +476,12 @@ class MultiPaxosCore(Replica):
         """Send ``message``, which has the commands of ``accept``, to those of ``peers`` that keep up."""
         keeping_up = ctx.keeping_up(peers, message)
         ctx.broadcast_unsynced(keeping_up, message)
-        if len(keeping_up) == len(peers):
-            return
+        if len(keeping_up) < len(peers):
+            self._withhold(ctx, [peer for peer in peers if peer not in keeping_up], accept)
 
+    def _withhold(self, ctx: Context, peers: list[int], accept: Accept) -> None:
+        """Record that ``peers`` were not sent the commands of ``accept``."""
         for peer in peers:
-            if peer in keeping_up:
-                continue
             if is_paced(ctx, peer):
                 self.withheld.setdefault(peer, Withheld()).add(accept.slot, accept.commands)
             else:
@@ -836,6 +836,8 @@ class MultiPaxosCore(Replica):
         nearly two heartbeat intervals."""
         ctx.broadcast_unsynced(self.others, Heartbeat(self.promised, self.slot_out))
         ctx.set_timer("heartbeat", self.heartbeat_ns)
+        for peer in self.withheld:
+            self._send_withheld(ctx, peer)  # its last Fetch may have found its disk full
 
     def _retry(self, ctx: Context) -> None:
         """Retransmit unanswered Prepare and Accept messages, and allow a Fetch to be repeated."""

@@ -246,7 +246,8 @@ class ExtendedMultiPaxos(MultiPaxosCore):
         if self.thrifty is None:
             self._send_or_withhold(ctx, self.acceptors, accept, accept)
         else:
-            self.thrifty.send_accept(self, ctx, accept)
+            self.thrifty.propose(ctx, accept)
+            self._withhold(ctx, self.thrifty.lagging, accept)
 
     def _announce(self, ctx: Context, accept: Accept) -> None:
         if self.thrifty is not None:

@@ -29,7 +29,7 @@ class Commit(Message, frozen=True, gc=False):
 class Thrifty(State):
     """A leader's choice of acceptors."""
 
-    __slots__ = ("quorum", "recipients", "rotation")
+    __slots__ = ("lagging", "quorum", "recipients", "rotation")
 
     def __init__(self, paxos: ExtendedMultiPaxos) -> None:
         self.rotation = Rotation(paxos.me, paxos.cluster, paxos.promises)
@@ -37,6 +37,8 @@ class Thrifty(State):
         """The followers that form a phase-2 quorum with the leader."""
         self.recipients: dict[int, tuple[int, ...]] = {}
         """The recipients of each proposal in flight, by first slot."""
+        self.lagging: list[int] = []
+        """The members of the quorum that the latest proposal left out."""
         self.choose(paxos)
 
     def choose(self, paxos: ExtendedMultiPaxos) -> None:
@@ -44,15 +46,12 @@ class Thrifty(State):
         self.quorum = tuple([r for r in self.rotation.ranked() if r in paxos.acceptors][: paxos.phase2_quorum - 1])
         self.rotation.use(self.quorum)
 
-    def send_accept(self, paxos: ExtendedMultiPaxos, ctx: Context, accept: Accept) -> None:
+    def propose(self, ctx: Context, accept: Accept) -> None:
         """Send ``accept`` to the quorum."""
         self.recipients[accept.slot] = self.quorum
-        paxos._send_or_withhold(ctx, self.quorum, accept, accept)
-
-    def propose(self, ctx: Context, accept: Accept) -> None:
-        """Retired: use ``send_accept``, after which a lagging member need not fetch the commands."""
-        self.recipients[accept.slot] = self.quorum
-        ctx.broadcast_unsynced(ctx.keeping_up(self.quorum, accept), accept)
+        keeping_up = ctx.keeping_up(self.quorum, accept)
+        ctx.broadcast_unsynced(keeping_up, accept)
+        self.lagging = [member for member in self.quorum if member not in keeping_up]
 
     def announce(self, paxos: ExtendedMultiPaxos, ctx: Context, accept: Accept) -> None:
         """Send a chosen proposal to the replicas that did not receive its Accept."""

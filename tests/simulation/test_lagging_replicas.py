@@ -242,6 +242,7 @@ SLOW_PARTS = {
 STREAMING = [
     *[(protocol, {}) for protocol in ("raft", "multi-paxos")],
     *[slow(protocol, {}) for protocol in ("epaxos", "atlas", "raft-etcd")],
+    *[slow(f"{protocol}+groups", {"groups": 1}) for protocol in ("raft", "multi-paxos")],
     *[slow(protocol, {"thrifty": True}) for protocol in ("raft", "multi-paxos")],
     *[slow(protocol, {"batch_size": 3, "batch_ms": 10.0}) for protocol in ("raft", "multi-paxos")],
     *[slow(protocol, {"learners": [2]}) for protocol in ("raft", "multi-paxos")],
@@ -272,6 +273,21 @@ def test_a_replica_that_returns_is_sent_hardly_any_value_twice(protocol, monkeyp
     after_restart = [request for at_ns, request in received if at_ns > 8 * SECOND_NS]
     assert len(set(commits(world))) == 1
     assert 120 < len(after_restart) < 1.15 * len(set(after_restart))
+
+
+@pytest.mark.slow
+def test_hashicorps_follower_gets_two_full_messages_per_round_trip():
+    world = run("raft-hashicorp", FAR, rate=700, size=2000, seconds=6.0).world
+    assert commits(world)[2] == pytest.approx(2 * 64 / 0.3 * 5.5, rel=0.07)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_a_slow_disk_stays_busy_after_the_load_has_ended(protocol):
+    world = run(protocol, (0, 20, 10), slow_disks(2), rate=65, seconds=6.0).world
+    done, _, behind = commits(world)
+    world.env.run(until=world.env.now + round(1.15 * (done - behind) / 39 * SECOND_NS))
+    assert done - behind > 100 and len(set(commits(world))) == 1
 
 
 IN_MID_STREAM = {
