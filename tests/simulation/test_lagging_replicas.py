@@ -282,6 +282,12 @@ def test_hashicorps_follower_gets_two_full_messages_per_round_trip():
 
 
 @pytest.mark.slow
+def test_hashicorps_two_messages_keep_a_slow_disk_busy():
+    world = run("raft-hashicorp", (0, 20, 60), slow_disks(2), rate=70, seconds=10.0).world
+    assert commits(world)[2] == pytest.approx(39 * 9.75, rel=0.05)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
 def test_a_slow_disk_stays_busy_after_the_load_has_ended(protocol):
     world = run(protocol, (0, 20, 10), slow_disks(2), rate=65, seconds=6.0).world
