@@ -35,13 +35,18 @@ def alike(live: object, saved: object) -> bool:
 def common_values(one: object, other: object) -> Iterator[object]:
     """Yield the plain values that two imports of a class or function both use, and the names of what they share.
 
-    What differs between them, such as the time of the import, is left out.
+    What differs between them, such as the time of the import, is left out. So is a shared metaclass, because that of
+    ``Replica`` depends on the engine.
     """
     for ours, theirs in _leaves(one, other, _data):
         if _is_equal(ours, theirs):
             yield ours
-        elif ours is theirs:
+        elif ours is theirs and not _is_metaclass(ours):
             yield ours.name if isinstance(ours, Enum) else getattr(ours, "__name__", "")
+
+
+def _is_metaclass(value: object) -> bool:
+    return isinstance(value, type) and issubclass(value, type)
 
 
 def _is_equal(ours: object, theirs: object) -> bool:
