@@ -214,8 +214,8 @@ class Atlas(Replica):
     """An Atlas replica: coordinator, acceptor and recoverer."""
 
     __slots__ = (
-        "clock", "decided", "deputy", "fetch_wait_ms", "graph", "index", "log", "peers", "proposals", "quorum", "reads",
-        "rounds", "sessions", "sizes", "stalled", "streams", "submitted", "unsaved", "votes", "waiting",
+        "clock", "decided", "deputy", "fetch_streams", "fetch_wait_ms", "graph", "index", "log", "peers", "proposals",
+        "quorum", "reads", "rounds", "sessions", "sizes", "stalled", "submitted", "unsaved", "votes", "waiting",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("sizes",)
     name = "atlas"
@@ -264,7 +264,7 @@ class Atlas(Replica):
         self.quorum = nearest[: self.sizes.fast]
         self.deputy: int | None = None  # the peer that coordinates this replica's requests while it lags
         self.fetch_wait_ms = [0.0] * cluster.size  # by row: how long to wait for the chunk in flight
-        self.streams = Streams()
+        self.fetch_streams = Streams()
         self.reads: dict[Key, dict[tuple[int, int], _Read]] = {}  # by key, then by client and sequence number
 
     # --- startup and timers -------------------------------------------------------------------------------------------
@@ -719,7 +719,7 @@ class Atlas(Replica):
             ctx.send_catch_up(source, Fetched(()), synced=True)
             return
         budget = chunk_bytes(ctx) + command_bytes(missing[0].command) - 1  # the last value may exceed the chunk
-        for commits in self.streams.split(ctx, source, missing, budget):
+        for commits in self.fetch_streams.split(ctx, source, missing, budget):
             ctx.send_catch_up(source, Fetched(commits), synced=True)
 
     def on_fetched(self, ctx: Context, source: int, message: Fetched) -> None:

@@ -150,8 +150,8 @@ class Mencius(Replica):
     """A Mencius server: the owner of every n-th slot, and an acceptor, learner and revoker of all slots."""
 
     __slots__ = (
-        "accepts", "advancing", "announced", "chosen", "fetching", "frontier", "heard", "horizon", "horizons", "lanes",
-        "next_slot", "ordered", "overdue", "peak_turns", "pending", "promises", "queue", "replies", "reported",
+        "accepts", "announced", "chosen", "fetching", "fetching_more", "frontier", "heard", "horizon", "horizons",
+        "lanes", "next_slot", "ordered", "overdue", "peak_turns", "pending", "promises", "queue", "replies", "reported",
         "revocations", "saved", "sessions", "silent", "skipped_from", "skips", "suggestions", "turns", "votes",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("skips",)  # a cache of ``chosen``, which must not distinguish states
@@ -208,7 +208,7 @@ class Mencius(Replica):
         self.sessions = Sessions()
         self.reported = 0  # the highest ``first_undecided`` among the peers at this replica's last heartbeat
         self.fetching: set[int] = set()  # the owners for whose slots a Fetch is in flight
-        self.advancing: set[int] = set()  # those for which a chunk has prompted one since the last retry timer
+        self.fetching_more: set[int] = set()  # those for which a chunk has prompted one since the last retry timer
         # Revoker.
         self.heard = {peer: Heartbeat(peer, peer) for peer in self.others}
         self.silent: set[int] = set()  # the peers whose heartbeats have stopped or lag
@@ -286,8 +286,8 @@ class Mencius(Replica):
         self._suggest_again(ctx)
         self.overdue = self.next_slot
         self.turns = 0
-        self.fetching &= self.advancing  # repeat the others
-        self.advancing.clear()
+        self.fetching &= self.fetching_more  # repeat the others
+        self.fetching_more.clear()
         queued = self.queue
         self.queue = []
         for command in ctx.throttle(queued):
@@ -430,7 +430,7 @@ class Mencius(Replica):
         for owner in sorted(self.fetching):
             if self.frontier[owner] > before[owner]:
                 self._fetch(ctx, owner)
-                self.advancing |= {owner} & self.fetching
+                self.fetching_more |= {owner} & self.fetching
 
     def _learn_skips(self, ctx: Context, start: int, end: int) -> None:
         """Learn the new skips. Until its next suggestion, each message of an owner repeats the earlier ones."""

@@ -59,7 +59,7 @@ def _may_be_queued(epaxos: EPaxosCore, row: int, number: int) -> bool:
 class CatchUp(State):
     """Tracks a replica's in-flight fetches."""
 
-    __slots__ = ("advancing", "failures", "gaps", "in_flight", "streams", "waited")
+    __slots__ = ("advancing", "continues_series", "failures", "gaps", "in_flight", "streams", "waited")
 
     def __init__(self) -> None:
         self.gaps: dict[int, int] = {}
@@ -74,6 +74,8 @@ class CatchUp(State):
         """The rows in which a fetch has made progress since the last ``EPaxosCore._sweep``. In these rows, the next
         sweep does not recover instances that a peer has executed."""
         self.streams = Streams()
+        self.continues_series = False
+        """Set while a chunk prompts the next request, which waits for the disk so that the series cannot overrun it."""
 
     def tick(self, epaxos: EPaxosCore, ctx: Context) -> None:
         """Fetch instances that a peer has executed and that have been missing here for a full tick."""
@@ -126,10 +128,10 @@ class CatchUp(State):
         ranked = sorted(alive or peers, key=lambda r: (epaxos.reported[r][row] < number, r != row))
         return ranked[self.failures.get(row, 0) % len(ranked)]
 
-    def fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int, synced: bool = False) -> None:
-        """Request one chunk. If ``synced``, wait for the disk first, so that a series of chunks cannot overrun it."""
+    def fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int) -> None:
+        """Request one chunk."""
         self.in_flight[row] = (number, 0)
-        self.send_fetch(epaxos, ctx, source, row, number, synced)
+        self.send_fetch(epaxos, ctx, source, row, number)
 
     def poll(self, epaxos: EPaxosCore, ctx: Context, row: int, number: int) -> None:
         """Ask a leader for the decision of a late instance, in case its Commit was lost.
@@ -141,14 +143,12 @@ class CatchUp(State):
         if row not in self.in_flight and (not is_large or instance.age >= _LARGE_POLL_SWEEPS):
             self.send_fetch(epaxos, ctx, row, row, number)
 
-    def send_fetch(
-        self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int, synced: bool = False
-    ) -> None:
+    def send_fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, row: int, number: int) -> None:
         """Request the missing decisions starting at ``number``. A peer that has none of them does not reply."""
         stop = min(max(epaxos._highest_reported(row) + 1, number + MAX_FETCHED), number + _CHUNK_INSTANCES)
         log = epaxos.log[row]
         held = tuple(islice((n for n in range(number, stop) if n in log), _MAX_HELD))
-        send = ctx.send if synced else ctx.send_unsynced
+        send = ctx.send if self.continues_series else ctx.send_unsynced
         send(source, Fetch((row, number), held, held[-1] + 1 if len(held) == _MAX_HELD else stop))
 
     def on_fetch(self, epaxos: EPaxosCore, ctx: Context, source: int, message: Fetch) -> None:
@@ -179,7 +179,9 @@ class CatchUp(State):
             if message.more:
                 number = first_missing(epaxos, row, last + 1)
                 next_source = row if self._leader_can_send(epaxos, row, number) else source
-                self.fetch(epaxos, ctx, next_source, row, number, synced=True)
+                self.continues_series = True
+                self.fetch(epaxos, ctx, next_source, row, number)
+                self.continues_series = False
 
     def _leader_can_send(self, epaxos: EPaxosCore, row: int, number: int) -> bool:
         """Whether the row's leader should take over a series of fetches that another peer has begun.

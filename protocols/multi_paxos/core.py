@@ -206,7 +206,7 @@ class MultiPaxosCore(Replica):
         "awaits_chunk", "election_ns", "everyone", "fetching", "forwarded", "heartbeat_ns", "leader", "log",
         "lost_below", "next_slot", "pending", "phase1_quorum", "phase2_quorum", "promised", "promises", "proposed",
         "queue", "resend_below", "resent_before", "resent_last", "retry_ns", "role", "sessions", "slot_out",
-        "slot_out_on_disk", "votes", "window", "withheld",
+        "slot_out_on_disk", "votes", "window", "withheld_slots",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = (
         "election_ns", "everyone", "heartbeat_ns", "phase1_quorum", "phase2_quorum", "retry_ns",
@@ -279,7 +279,7 @@ class MultiPaxosCore(Replica):
         self.resent_last = self.resent_before = 0
         """For the retransmitted chunk in flight, ``resent_last`` is the slot of its last proposal and ``resent_before``
         is the value of ``next_slot`` when it was sent. Both are 0 if no chunk is in flight."""
-        self.withheld: dict[int, Withheld] = {}
+        self.withheld_slots: dict[int, Withheld] = {}
         """By peer that has lagged, the slots that it was not sent at once."""
 
     def on_start(self, ctx: Context) -> None:
@@ -466,7 +466,7 @@ class MultiPaxosCore(Replica):
         self.next_slot = slot + len(commands)
         self._accept(ctx, accept)
         ctx.send(self.me, Accepted(ballot, slot))
-        for peer in self.withheld:
+        for peer in self.withheld_slots:
             self._send_withheld(ctx, peer)
 
     def _send_accept(self, ctx: Context, accept: Accept) -> None:
@@ -483,13 +483,13 @@ class MultiPaxosCore(Replica):
         """Record that ``peers`` were not sent the commands of ``accept``."""
         for peer in peers:
             if is_paced(ctx, peer):
-                self.withheld.setdefault(peer, Withheld()).add(accept.slot, accept.commands)
+                self.withheld_slots.setdefault(peer, Withheld()).add(accept.slot, accept.commands)
             else:
-                self.withheld.pop(peer, None)  # it is unreachable, and will fetch all that it lacks
+                self.withheld_slots.pop(peer, None)  # it is unreachable, and will fetch all that it lacks
 
     def _send_withheld(self, ctx: Context, peer: int) -> None:
         """Send a peer the oldest commands that were withheld from it, as far as its credit and its link allow."""
-        withheld = self.withheld[peer]
+        withheld = self.withheld_slots[peer]
         withheld.skip_to(self.log.first)  # it will fetch a snapshot instead
         while withheld.unsent and withheld.credit > 0:
             first, end = withheld.unsent[0]
@@ -659,7 +659,7 @@ class MultiPaxosCore(Replica):
 
     def on_fetch(self, ctx: Context, source: int, message: Fetch) -> None:
         """Send one chunk of chosen values, unless they are on their way."""
-        withheld = self.withheld.get(source)
+        withheld = self.withheld_slots.get(source)
         if withheld is None:
             self._send_chosen(ctx, source, message.first)
             return
@@ -745,7 +745,7 @@ class MultiPaxosCore(Replica):
             self.queue = Fifo(commands + self.queue.waiting())
             self.proposed.clear()
             self.votes.clear()
-            for withheld in self.withheld.values():
+            for withheld in self.withheld_slots.values():
                 withheld.unsent.clear()
             self.lost_below = self.resent_last = self.resent_before = 0
             ctx.cancel_timer("heartbeat")
@@ -836,7 +836,7 @@ class MultiPaxosCore(Replica):
         nearly two heartbeat intervals."""
         ctx.broadcast_unsynced(self.others, Heartbeat(self.promised, self.slot_out))
         ctx.set_timer("heartbeat", self.heartbeat_ns)
-        for peer in self.withheld:
+        for peer in self.withheld_slots:
             self._send_withheld(ctx, peer)  # its last Fetch may have found its disk full
 
     def _retry(self, ctx: Context) -> None:

@@ -594,7 +594,7 @@ class RaftCore(Replica):
         credit = progress.credit if chunk_end else self._chunk_bytes(ctx)
         is_link_full = False
         while next_index <= min(last, end) and credit > 0:
-            budget = min(credit, self._room(ctx, follower))
+            budget = min(credit, self._catch_up_room(ctx, follower))
             if budget <= 0:
                 is_link_full = True
                 break
@@ -617,7 +617,7 @@ class RaftCore(Replica):
             progress.chunk_end = next_index - 1
             progress.credit = credit
 
-    def _room(self, ctx: Context, follower: int) -> int:
+    def _catch_up_room(self, ctx: Context, follower: int) -> int:
         """Return how many bytes of its backlog the link to a follower takes now."""
         return ctx.catch_up_room(follower)
 

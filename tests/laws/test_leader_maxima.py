@@ -9,6 +9,9 @@ from itertools import combinations
 
 import pytest
 from leader_maxima import closed_form, findings_of, search_for
+from msgspec.structs import replace
+
+import consensus_bench
 
 KB = 1024
 LEADERS = ("raft", "multi-paxos")
@@ -115,6 +118,23 @@ FAR_FOLLOWERS = {
 def test_a_lagging_follower_takes_what_its_link_and_disk_carry(name, protocol):
     search = search_for(protocol, **FAR_FOLLOWERS[name])
     assert findings_of(search).capacity.ops == pytest.approx(closed_form(search), rel=0.03)
+
+
+@pytest.mark.xslow
+def test_all_replicas_keep_up_only_with_what_the_slowest_disk_carries():
+    search = search_for("raft", **FAR_FOLLOWERS["slow disk"] | {"profile": {"sites.Montreal.disk_mbps": 240}})
+    assert 0.88 < findings_of(replace(search, checks_lag=True)).keep_up_ops / (240e6 / 8 / (64 * KB)) < 1
+
+
+@pytest.mark.xslow
+@pytest.mark.parametrize("clients", [8, 10])
+def test_both_leaders_have_the_same_latency_in_a_closed_loop_that_fills_a_link(clients, tmp_path):
+    """If catch-up filled the window in bursts, responses would wait for it, and hold the load at the link's rate."""
+    scores = consensus_bench.compare(
+        protocols=list(LEADERS), clients=clients, runs=1, duration=6, no_sweeps=True, jobs=1, out=tmp_path, **ATLANTIC
+    ).scores
+    raft, paxos = scores["execute_mean_ms"]
+    assert raft == pytest.approx(paxos, rel=0.03)
 
 
 @pytest.mark.xslow
