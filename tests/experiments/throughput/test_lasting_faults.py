@@ -79,10 +79,11 @@ def test_a_backlog_that_only_fills_the_batches_is_no_saturation() -> None:
 
 @pytest.mark.slow
 @pytest.mark.xslow
-@pytest.mark.parametrize(("faults", "served_ops"), [([], 1534), (["crash-leader@0"], 1676)])
+@pytest.mark.parametrize(("faults", "served_ops"), [([], 1808), (["crash-leader@0"], 1676)])
 def test_slowly_filling_batches_reach_what_a_long_overloaded_run_serves(faults: list[str], served_ops: float) -> None:
     """After the crash, London executes every write and receives two thirds of the requests, which allows at most
-    1 / (434 + 2/3 * 230 us) = 1,703/s. The expected value is from 30 s at 1,750/s."""
+    1 / (434 + 2/3 * 230 us) = 1,703/s. The expected value is from 30 s at 1,750/s. Without the crash, a third
+    of the requests allows 1,975/s, and the value is from 25 s at 1,986/s."""
     search = planned(
         protocols=["raft-etcd"],
         sites=["Frankfurt", "London", "Paris"],
