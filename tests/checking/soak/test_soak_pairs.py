@@ -64,7 +64,7 @@ def test_a_fixed_option_has_one_setting() -> None:
 
 @pytest.mark.slow
 @pytest.mark.xslow
-def test_the_command_prints_the_pairs_never_reached(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_summary_file_lists_the_pairs_never_reached(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(schedules, "SCHEDULES", 0)
     monkeypatch.setattr(schedules, "_LATE_READS", 0)
     monkeypatch.setattr(schedules, "_COMEBACKS", 0)
@@ -76,4 +76,4 @@ def test_the_command_prints_the_pairs_never_reached(tmp_path: Path, monkeypatch:
     summary = (tmp_path / "soak" / "summary.md").read_text(encoding="utf-8")
     for fault, settings in never_reached(counts).items():
         line = f"{fault} with {', '.join(settings)}"
-        assert line in printed and line in summary
+        assert line in summary and line not in printed
