@@ -669,7 +669,10 @@ class MultiPaxosCore(Replica):
         if withheld.is_next():
             withheld.credit = chunk_bytes(ctx)
         elif not withheld.is_in_flight():
-            self._send_chosen(ctx, source, message.first)
+            first = message.first
+            self._send_chosen(ctx, source, first)
+            if self.log.first <= first < self.slot_out:
+                withheld.mark_resent(self.log.fitting(first, min(first + MAX_CHOSEN, self.slot_out), chunk_bytes(ctx)))
         self._send_withheld(ctx, source)
 
     def _send_chosen(self, ctx: Context, to: int, first: int) -> None:

@@ -34,6 +34,10 @@ class Withheld(State):
         self.skip_to(slot + len(commands))
         self.credit -= sum([command_bytes(command) for command in commands])
 
+    def mark_resent(self, chunk: tuple[Command, ...]) -> None:
+        """Record that the latest Fetch got ``chunk``. Otherwise each message still in flight would prompt another."""
+        self.sent.insert(0, (self.requested, self.requested + len(chunk)))
+
     def skip_to(self, slot: int) -> None:
         """Do not send the slots below ``slot``."""
         _drop_below(self.unsent, slot)

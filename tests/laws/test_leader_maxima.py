@@ -18,8 +18,8 @@ LEADERS = ("raft", "multi-paxos")
 CASES = int(os.environ.get("LAW_CASES", "12"))
 """``LAW_CASES=100`` tries more settings."""
 SLOW_CASES = (0, 1)
-HARD_CASES = (26, 36, 74, 79)
-"""Responses that share a lagging link, twice; a lagging follower that forwards batches; batches that grow slowly."""
+HARD_CASES = (26, 36, 46, 74, 79)
+"""Responses that share a lagging link, thrice; a lagging follower that forwards batches; batches that grow slowly."""
 EXCEPTIONS = {
     95: "the forwarding link is full, and a ballot makes a Forward of 119 bytes 18 bytes longer",
     97: "without batch_ms, a slow follower's batches settle at one of several sizes; with 5 ms, both laws hold",

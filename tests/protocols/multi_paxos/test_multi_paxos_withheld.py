@@ -68,6 +68,16 @@ def test_a_value_in_flight_is_sent_again_only_if_it_is_requested_twice(leader):
         assert ctx.taken() == answer
 
 
+def test_the_messages_that_were_in_flight_before_a_repeated_request_prompt_no_further_chunks(leader):
+    paxos, ctx = leader
+    ctx.room = 2
+    paxos.on_timer(ctx, "heartbeat")
+    ctx.taken()
+    for slot in (1, 1, 3):
+        paxos.on_fetch(ctx, 2, Fetch(slot))
+    assert ctx.taken() == [(Chosen, 1, 5)]
+
+
 def test_a_former_leader_sends_nothing_unasked_and_nothing_twice(leader):
     paxos, ctx = leader
     ctx.room = 2
