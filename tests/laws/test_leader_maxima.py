@@ -21,6 +21,7 @@ SLOW_CASES = (0, 1)
 HARD_CASES = (26, 36, 46, 74, 79)
 """Responses that share a lagging link, thrice; a lagging follower that forwards batches; batches that grow slowly."""
 EXCEPTIONS = {
+    43: "both serve 98 % of a close probe, which only one search counts as saturated; its resolution is 7 %",
     95: "the forwarding link is full, and a ballot makes a Forward of 119 bytes 18 bytes longer",
     97: "without batch_ms, a slow follower's batches settle at one of several sizes; with 5 ms, both laws hold",
 }
