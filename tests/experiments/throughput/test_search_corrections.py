@@ -115,6 +115,14 @@ def test_only_a_protocol_whose_replicas_lag_late_is_measured_again(protocol, run
     assert len(prober.runs) == runs
 
 
+@pytest.mark.parametrize(("preloaded", "runs"), [(True, 2), (False, 1)])
+def test_a_sustained_probe_on_a_full_link_is_repeated_only_with_a_preloaded_store(preloaded, runs):
+    search = planned(protocols=["epaxos"], workload={"preloaded": preloaded})
+    prober = Prober(search, system(lambda rate: with_lag(probe(rate, link=0.95))))
+    prober.probe(1000)
+    assert len(prober.runs) == runs
+
+
 def test_a_latency_run_waits_for_the_lag_although_its_own_start_looks_steady():
     prober = Prober(planned(**LAGS_LATE), behind_a_late_lag)
     prober.probe(800)
