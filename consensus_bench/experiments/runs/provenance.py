@@ -46,8 +46,13 @@ def process_snapshots(specs: Iterable[str]) -> dict[str, Snapshot]:
 
 def process_digest(spec: str) -> str:
     """Identify a user's SimPy process by its function name, source hash and values, independently of its folder."""
+    return process_source_digest(spec) + values_digest(spec)
+
+
+def process_source_digest(spec: str) -> str:
+    """Like ``process_digest``, but without the values."""
     sources = [snapshot.digest() for snapshot in process_snapshots([spec]).values()]
-    return " ".join([spec.rpartition(":")[2], *sources]) + values_digest(spec)
+    return " ".join([spec.rpartition(":")[2], *sources])
 
 
 def protocol_digest(spec: str) -> str:
