@@ -8,7 +8,8 @@ import multi_paxos_mutants as mutants
 import pytest
 from paxos_network import Network, damage_disk, put, violated
 
-from consensus_bench.contract import Replica
+from consensus_bench.contract import Command, Replica
+from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Accept, Chosen, Fetch, Heartbeat
 from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery, RepairReply
@@ -236,3 +237,27 @@ def lost_by_a_quorum_of_one(protocol: type[Replica]) -> Network:
 def test_lost_state_is_unrecoverable_with_a_quorum_of_one() -> None:
     assert violated(lost_by_a_quorum_of_one, MultiPaxos) is None
     assert violated(lost_by_a_quorum_of_one, mutants.RepairsWithAQuorumOfOne) == "agreement"
+
+
+def test_a_replica_that_awaits_a_chunk_does_not_report_its_large_backlog() -> None:
+    """Replica 1 has accepted over a chunk behind a gap. A late Accept moves it past the slot of its latest Fetch."""
+    large = [Command(1, sequence, "put", "x", sequence, CHUNK_BYTES * 2 // 3) for sequence in range(1, 7)]
+    network = Network(MultiPaxos, first_leader=0)
+    network.exchange()
+    network.submit(0, *large[:2])
+    late = [packet for packet in network.in_flight(Accept) if packet[1] == 1][-1:]
+    network.submit(0, *large[2:4])
+    network.exchange(among={0, 2})
+    network.submit(0, *large[4:])
+    network.exchange(keep=Fetch)
+
+    network.deliver(1, 0, Fetch)
+    network.deliver(0, 1, Chosen)
+    network.world.in_flight[:] = late
+    network.fire(0, "heartbeat")
+    network.exchange()
+    assert (network.replica(1).fetching, network.replica(1).slot_out) == (2, 3)
+
+    damage_disk(network, 2)
+    network.deliver(2, 1, RepairQuery)
+    assert [type(message) for source, _, message in network.world.in_flight if source == 1] == [Chosen]
