@@ -296,6 +296,17 @@ def test_a_slow_disk_stays_busy_after_the_load_has_ended(protocol):
     assert done - behind > 100 and len(set(commits(world))) == 1
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_a_far_slow_disk_stays_busy_after_the_load_has_ended(protocol):
+    """The disk writes 57 values per second, a tenth of what the window carries."""
+    costs = {"tcp_window_kb": 3370.0, "sites": (("p2", "disk_mbps", 30.0),)}
+    world = run(protocol, (0, 20, 90), costs, size=65_536, seconds=6.0).world
+    done, _, behind = commits(world)
+    world.env.run(until=world.env.now + round(1.15 * (done - behind) / 57 * SECOND_NS))
+    assert done - behind > 100 and len(set(commits(world))) == 1
+
+
 IN_MID_STREAM = {
     "restart": ["crash:p2@1.5+0.5"],
     "disk loss": ["crash:p2@1.5+0.5,disk=lose"],
