@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, ClassVar, Final
 from consensus_bench.contract import Cluster, Command, Context, Load, Message, Options, ns
 from consensus_bench.protocols.common.health import ROUNDS, Health, Measure, Report
 from consensus_bench.protocols.common.round_trips import UNREACHED, expected_round_trip_ns
+from consensus_bench.protocols.epaxos.catch_up import first_missing
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.epaxos.epaxos import EPaxos
@@ -42,8 +43,8 @@ class Delegation(Health):
     """An EPaxos replica's health checks, and the peer that proposes for it."""
 
     __slots__ = (
-        "calm_rounds", "delegate", "is_asked", "laggards", "passed", "passed_beats", "request_ns", "retry_beats",
-        "sample", "sample_ns",
+        "calm_rounds", "delegate", "is_asked", "laggards", "passed", "passed_beats", "passed_due", "request_ns",
+        "retry_beats", "sample", "sample_ns",
     )  # fmt: skip
     constants: ClassVar[tuple[str, ...]] = ("request_ns", "retry_beats")
 
@@ -66,6 +67,8 @@ class Delegation(Health):
         """The requests that were sent to the delegate and are not yet executed here, by client and sequence number."""
         self.passed_beats: dict[tuple[int, int], int] = {}
         """The heartbeats for which each of these requests has waited."""
+        self.passed_due: dict[tuple[int, int], int] = {}
+        """For those that are due to be repeated: the last instance that the delegate had then reported in its row."""
         self.laggards = 0
         """Bit mask of the peers that reply far later than a majority. Their heartbeats may be just as late, so they
         cannot be relied on to stand aside in time."""
@@ -196,14 +199,26 @@ class Delegation(Health):
         """Repeat the requests that are not known to be committed. The delegate or its link may have lost them.
 
         A request is repeated after 1, 2, 4, ... times ``retry_ms``. A replica that hears of no commits would otherwise
-        send ever more in each period.
+        send ever more in each period. It first waits for the decisions that the delegate has reported by then, as the
+        request may be among them. A lagging replica would otherwise repeat every request, and fill its link.
         """
+        row = self.delegate
+        if row is None:
+            return
+
         self.passed_beats = {key: self.passed_beats.get(key, -1) + 1 for key in self.passed}
+        self.passed_due = {key: number for key, number in self.passed_due.items() if key in self.passed}
+        missing = first_missing(epaxos, row, epaxos.graph.executed_upto[row] + 1)
         overdue = []
         for key, command in self.passed.items():
             periods, beats = divmod(self.passed_beats[key], self.retry_beats)
-            is_due = beats == 0 and periods.bit_count() == 1
-            if is_due and key not in epaxos.graph.requests and not epaxos.sessions.executed(command):
+            if beats == 0 and periods.bit_count() == 1:
+                self.passed_due.setdefault(key, epaxos.reported[row][row])
+            if self.passed_due.get(key, missing) >= missing:
+                continue
+
+            del self.passed_due[key]
+            if key not in epaxos.graph.requests and not epaxos.sessions.executed(command):
                 overdue.append(command)
         for command in ctx.throttle(overdue):
             self.pass_on(ctx, command)
@@ -220,6 +235,7 @@ class Delegation(Health):
         commands = list(self.passed.values())
         self.passed = {}
         self.passed_beats = {}
+        self.passed_due = {}
         new = []
         for command in commands:
             if command.sequence in epaxos.requests.get(command.client, ()):

@@ -257,6 +257,9 @@ class EPaxos(EPaxosCore):
         if self.delegation.delegate is None:
             self.on_request(ctx, message.command)
 
+    def delegates_requests(self) -> bool:
+        return self.delegation.delegate is not None
+
     def _resubmit(self, ctx: Context, command: Command) -> None:
         if self.delegation.delegate is None:
             super()._resubmit(ctx, command)

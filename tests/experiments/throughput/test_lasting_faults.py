@@ -65,6 +65,17 @@ def test_a_slow_replica_that_nobody_needs_only_falls_behind() -> None:
 
 @pytest.mark.slow
 @pytest.mark.xslow
+@pytest.mark.parametrize("protocol", ["raft", "epaxos"])
+def test_a_far_replica_that_passes_its_requests_on_is_limited_by_its_own_link(protocol: str) -> None:
+    """It sends a third of the values. Those that it is sent may wait, because its clients do not need them."""
+    cluster = {"sites": ["us-east-1:3"], "leader": "us-east-1a", "profile": {"tcp_window_kb": 3370}}
+    faults = ["slow-link:us-east-1c@0,delay=100ms"]
+    found = searched(planned(protocols=[protocol], faults=faults, workload={"size": 100_000}, **cluster))
+    assert found.capacity.ops == pytest.approx(3 * 3370 * 1024 / 0.201 / 100_000, rel=0.05)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
 def test_a_backlog_that_only_fills_the_batches_is_no_saturation() -> None:
     search = planned(
         protocols=["raft-etcd"],

@@ -422,6 +422,44 @@ def test_an_epaxos_replica_takes_back_the_requests_of_a_delegate_that_has_crashe
     assert run.worst_ms(A, since=6) < 3000
 
 
+def lagging_and_aside(*faults, **settings):
+    """A link of C carries 60 values per second. C sends its delegate 45, and is offered 90."""
+    sites = [f"{A}{zone}" for zone in "abc"]
+    load = {"rate": 135, "size": 280_000, "conflict": 2, "duration": 24, "client_timeout": 3000}
+    slow_link = f"slow-link:{sites[2]}@0,delay=100 ms"
+    profile = {"tcp_window_kb": 3370}
+    return Run("epaxos", slow_link, *faults, sites=sites, leader=sites[0], profile=profile, **load | settings)
+
+
+@slow
+def test_an_epaxos_replica_that_lags_does_not_repeat_the_requests_that_it_has_delegated():
+    run = lagging_and_aside(record=True)
+    late = [each for each in run.recorder.messages if each.kind == "Delegate" and each.leave_ns > 14e9]
+    assert run.aside == run.sites[2:] and run.world.must_keep_up() == [0, 1]
+    assert len(late) == pytest.approx(45 * 10, rel=0.15)
+    assert run.worst_ms(*run.sites, since=14) < 1500
+
+
+@slow
+@pytest.mark.parametrize("snapshot_every", [0, 200])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        f"crash:{A}c@10+1",
+        f"crash:{A}c@10+1,disk=lose",
+        f"crash:{A}a@10+1",
+        f"crash:{A}b@10+1",
+        f"partition:{A}c>{A}a,{A}b@10+0.5",
+        f"partition:{A}a,{A}b>{A}c@10+0.5",
+        f"dropping-link:{A}c@10+2,rate=0.05",
+        f"clock-skew:{A}c@10,offset=-500 ms",
+    ],
+)
+def test_every_request_of_a_lagging_epaxos_replica_is_answered_after_a_further_fault(fault, snapshot_every):
+    run = lagging_and_aside(fault, duration=16, options={"snapshot_every": snapshot_every})
+    assert run.worst_ms(*run.sites, since=0) < 15_000
+
+
 def test_an_epaxos_replica_proposes_again_after_the_fault():
     run = Run("epaxos", f"slow-fsync:{A}@1+5,factor=1,delay=500 ms", duration=12, rate=10, record=True)
     assert any(each.kind == "Delegate" for each in run.recorder.messages)
