@@ -91,6 +91,14 @@ def test_the_bottleneck_is_what_is_90_percent_full_at_twice_the_probes_load(wind
 
 
 @pytest.mark.parametrize(
+    ("resource", "column", "expected"), [("network", "bytes_per_op", 300), ("CPU", "messages_per_op", 5)]
+)
+def test_a_cost_is_per_offered_operation_even_if_the_last_batch_is_not_answered(resource, column, expected):
+    short = probe(1000, 900, bytes_sent=300_000, messages_sent=3000, messages_received=2000)
+    assert getattr(cost(planned(), Capacity(1000, resource, 0, short)), column) == expected
+
+
+@pytest.mark.parametrize(
     ("round_s", "at_125", "limit"),
     [
         (0.1, probe(125, p99_ms=1500), None), (0.1, probe(125, p99_ms=1501), 3125),  # 1.5 s
