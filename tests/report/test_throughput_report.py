@@ -54,6 +54,18 @@ def test_a_lead_must_survive_the_seeds_and_the_fitted_cost(tmp_path, searches, h
     assert Throughput(folder).summary_section().headline[0].best == ({(0, 2, 0)} if has_winner else set())
 
 
+@pytest.mark.parametrize(("raft_median_ms", "means"), [(74, [170, 190]), (200, [])])
+def test_the_mean_is_added_if_the_medians_compare_differently(tmp_path, raft_median_ms, means):
+    folder = run_folder.write(tmp_path, kind="throughput")
+    protocols = {"protocol": ["raft", "epaxos"]}
+    found = {"max_throughput_ops": 1000, "bottleneck": "CPU", "cpu_us_per_op": 9, "busiest_cpu_us_per_op": 3}
+    pd.DataFrame(protocols | found).to_csv(folder / "throughput.csv", index=False)
+    level = {"seed": 1, "offered_ops": 850, "count": 10_000, "throughput_ops": 850, "p99_ms": 300}
+    latencies = {"mean_ms": [170, 190], "p50_ms": [raft_median_ms, 224]}
+    pd.DataFrame(protocols | level | latencies).to_csv(folder / "load.csv", index=False)
+    assert [*Throughput(folder).scores.get("mean_ms", [])] == means
+
+
 @pytest.mark.parametrize(
     ("given", "resource", "last_word"),
     [
