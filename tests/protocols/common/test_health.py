@@ -460,6 +460,16 @@ def test_every_request_of_a_lagging_epaxos_replica_is_answered_after_a_further_f
     assert run.worst_ms(*run.sites, since=0) < 15_000
 
 
+@slow
+@pytest.mark.parametrize("loss", [f"dropping-link:{A}>{B}@7+3,rate=0.3", f"crash:{B}@7+0.2"])
+@pytest.mark.parametrize("options", [{}, {"snapshot_every": 20}, {"batch_size": 8}], ids=str)
+def test_an_epaxos_replica_repeats_a_request_that_its_delegate_has_missed(loss, options):
+    """The client would retry only after 30 s."""
+    run = Run("epaxos", f"slow-fsync:{A}@1,factor=1,delay=500 ms", loss, options=options, duration=12, rate=15)
+    assert run.aside == [A]
+    assert run.worst_ms(A) < 1000
+
+
 def test_an_epaxos_replica_proposes_again_after_the_fault():
     run = Run("epaxos", f"slow-fsync:{A}@1+5,factor=1,delay=500 ms", duration=12, rate=10, record=True)
     assert any(each.kind == "Delegate" for each in run.recorder.messages)
