@@ -258,7 +258,8 @@ class EPaxos(EPaxosCore):
             self.on_request(ctx, message.command)
 
     def delegates_requests(self) -> bool:
-        return self.delegation.delegate is not None
+        """Quorum reads are never delegated, and wait until this replica has executed the key's latest writes."""
+        return self.delegation.delegate is not None and not self.uses_quorum_reads
 
     def _resubmit(self, ctx: Context, command: Command) -> None:
         if self.delegation.delegate is None:

@@ -76,6 +76,16 @@ def test_a_far_replica_that_passes_its_requests_on_is_limited_by_its_own_link(pr
 
 @pytest.mark.slow
 @pytest.mark.xslow
+def test_a_far_replica_that_serves_quorum_reads_must_keep_up_although_it_has_a_delegate() -> None:
+    """Its reads of the hot key wait for the latest write. One link brings it two thirds of the values."""
+    cluster = {"sites": ["us-east-1:3"], "leader": "us-east-1a", "profile": {"tcp_window_kb": 3370}}
+    load = {"workload": {"size": 100_000, "reads": 0.2}, "options": {"epaxos": {"reads": "quorum"}}}
+    found = searched(planned(protocols=["epaxos"], faults=["slow-link:us-east-1c@0,delay=100ms"], **cluster, **load))
+    assert 0.8 * found.capacity.ops == pytest.approx(1.5 * 3370 * 1024 / 0.201 / 100_000, rel=0.1)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
 def test_a_backlog_that_only_fills_the_batches_is_no_saturation() -> None:
     search = planned(
         protocols=["raft-etcd"],
