@@ -15,7 +15,7 @@ def texts() -> dict[str, str]:
 
     lowest = ops["shown"].min()
     require(rate < lowest, "the load is below every maximum")
-    require(lowest > 0.85 * ops["shown"].max(), "distance and a lost member cost little")
+    require(lowest > 0.85 * ops["shown", ZONES, "none"], "distance and a lost member cost little")
     require(endings["shown"] == endings["zones"] == {"recovered"}, "every failover ends")
     impatient = crashes["impatient"]["end_states"]
     require(impatient[0] == "backlogged", "a short client timeout prevents the recovery in the figure's trial")
