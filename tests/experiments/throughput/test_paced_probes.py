@@ -76,3 +76,14 @@ def test_only_a_quiet_site_needs_a_batch_timeout(shares, is_needed):
         protocols=["epaxos"], sites=FAR, leader="Virginia", client_sites=users, options={"*": {"batch_size": 100}}
     )
     assert replace(search, variant="batched").needs_batch_timeout is is_needed
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_a_follower_that_is_only_slightly_farther_than_the_quorum_is_seen_to_lag(protocol):
+    """Dublin is 66.4 ms from the leader, and Oregon 60.9 ms."""
+    cluster = {"sites": ["us-east-1", "us-west-2", "eu-west-1"], "profile": {"tcp_window_kb": 1024}}
+    found = searched(planned(protocols=[protocol], workload={"size": 24_576}, **cluster), checks_lag=True)
+    assert found.lagging(found.capacity.probe) == {2}
+    assert found.keep_up_ops == pytest.approx(found.capacity.ops * 60.9 / 66.4, rel=0.07)
