@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import zip_longest
-from os.path import commonprefix
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
@@ -68,7 +67,7 @@ def _first_line(old: Path, new: Path) -> _Difference | None:
         pairs = zip_longest(read_text(old).splitlines(), read_text(new).splitlines(), fillvalue="")
         for number, (a, b) in enumerate(pairs, 1):
             if a != b:
-                common = len(commonprefix([a, b]))  # noqa: RUF071 (these are no paths)
+                common = next(column for column, (x, y) in enumerate(zip_longest(a, b)) if x != y)
                 shown = slice(max(0, common - _CONTEXT), common + _CONTEXT)
                 return f"line {number}", a[shown], b[shown]
     return None
