@@ -3,9 +3,9 @@
 from importlib import import_module
 
 import pytest
+from consensus_bench.compat.aliases import ATTRIBUTES
 from definitions import instance_attributes
 
-from consensus_bench.compat.aliases import ATTRIBUTES
 from consensus_bench.contract import Cluster, Context
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Fetch, Promise

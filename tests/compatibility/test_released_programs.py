@@ -11,11 +11,11 @@ from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
+from consensus_bench.compat.overrides import unused_overrides, warn_of_unused_overrides
 from record import PROGRAMS
 from released import HERE, OLDEST_IS_FAST, RELEASES, invoke
 
 import consensus_bench
-from consensus_bench.compat.overrides import unused_overrides, warn_of_unused_overrides
 from consensus_bench.contract import PropertyViolated
 from consensus_bench.contract.registry import find_protocol
 

@@ -9,9 +9,9 @@ from typing import Any
 
 import msgspec
 import pytest
+from consensus_bench.api.former_labels import compact, record_of, state_changes
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 
-from consensus_bench.api.former_labels import compact, record_of, state_changes
 from consensus_bench.checking.explorer.chain import draw_chain
 from consensus_bench.checking.explorer.repetition import Repetition
 from consensus_bench.checking.harness.formatting import show
