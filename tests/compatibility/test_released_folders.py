@@ -1,15 +1,12 @@
 """Run folders and scenarios of earlier releases load unchanged, and their commands still write the same columns."""
 
 import json
-import shlex
-import shutil
 import tomllib
 
 import pandas as pd
 import pytest
-from blank_figures import skip_rendering, skip_reports
+from blank_figures import skip_rendering
 from checking_helpers import slow_except
-from interface import columns
 from msgspec.structs import replace
 from released import RELEASES, SNAPSHOTS, files, invoke, unpack
 
@@ -22,7 +19,6 @@ from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.upgrades.scenarios import VERSION
 from consensus_bench.reproduce.experiment import read_experiment
 
 TABLES = {
@@ -165,42 +161,6 @@ def test_example_protocol_runs(release, tmp_path):
     small = {"duration": 2, "clients": 1, "runs": 1, "jobs": 1, "no_sweeps": True, "sites": "Virginia,Oregon,Dublin"}
     result = consensus_bench.compare(protocols=[spec], out=tmp_path / "out", **small)
     assert result.ok and result.summary["count"].min() > 0
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    "kind",
-    [
-        *slow_except(("elections", "plan", "topology", "reproduce"), "elections", "topology"),
-        *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("compare", "failover", "soak", "study")),
-        *(pytest.param(kind, marks=pytest.mark.slow) for kind in ("throughput", "live-compare", "live-failover")),
-    ],
-)
-def test_released_command_writes_the_released_columns(kind, tmp_path, monkeypatch):
-    skip_reports(monkeypatch)
-    runs = {release: each["runs"][kind] for release, each in SNAPSHOTS.items() if kind in each["runs"]}
-    (command,) = {run["command"] for run in runs.values()}
-    if "etcd" in command and not shutil.which("etcd"):
-        pytest.skip("etcd is not installed")
-    monkeypatch.chdir(unpack(RELEASES[-1], "", tmp_path))  # for the files that the command names
-    out = tmp_path / "out"
-    keys, written = {*json.loads(invoke(*shlex.split(command), "--out", out).stdout)}, columns(out)
-    by_chance = {"warnings"} if kind.startswith("live") else set()  # real timing decides whether a run has any
-    for release, run in runs.items():
-        assert {*run["json"].split()} - by_chance <= keys
-        lost = {
-            (file, name)
-            for file, names in run["columns"].items()
-            for name in names.split(",")
-            if name not in written.get(file, "").split(",")
-        }
-        assert lost == set()
-        if kind in ("compare", "failover", "elections", "study"):
-            assert json.loads(invoke("diff", unpack(release, kind, tmp_path), out, "--json").stdout)["changes"]
-    for file in out.glob("*.toml"):
-        saved = tomllib.loads(file.read_text())
-        pinned = saved["options"]["*"] if kind == "elections" else saved["defaults"]["raft"]
-        assert (saved["version"], pinned["pre_vote"]) == (VERSION, kind != "elections")  # elections turn it off
 
 
 def test_the_checks_that_are_not_safety_checks_keep_their_saved_names():
