@@ -9,7 +9,8 @@ import msgspec
 from consensus_bench.simulation.network import Geography, Jitter
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 # us-east-1, us-west-2, eu-west-1, ap-northeast-1, sa-east-1: round trips of the shipped aws-2020 matrix, rounded.
 RTT_MS: Final = (

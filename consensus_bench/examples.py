@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import math
 
-from consensus_bench.simulation.processes import ProcessGenerator, Simulation
+from consensus_bench.simulation.clock import ProcessGenerator
+from consensus_bench.simulation.processes import Simulation
 
 _TRANSFER_S = 2.0
 """A leader that has not transferred its leadership in this time is stopped anyway."""

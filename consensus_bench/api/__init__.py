@@ -7,7 +7,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 __all__ = [
-    "BreakResult", "Comparison", "ComparisonResult", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
+    "BreakResult", "Comparison", "ConfigError", "DiffResult", "ElectionsResult", "ExploreResult",
     "FailoverResult", "HistoryResult", "LivenessResult", "MovesResult", "PlanResult", "Plot", "ReplayResult",
     "RunOutcome", "RunPlots", "Scenario", "Simulation", "SoakResult", "StudyResult", "ThroughputResult", "ViewResult",
     "break_",
@@ -20,7 +20,7 @@ _MODULES = {
     "api.broken_variants": ("BreakResult", "break_"),
     "api.fault_injection": ("SoakResult", "soak"),
     "api.histories": ("HistoryResult", "check_history"),
-    "api.leader_election": ("ElectionsResult", "elections"),
+    "api.leader_election": ("elections",),
     "api.live_runs": ("run_live",),
     "api.livelocks": ("LivenessResult", "liveness"),
     "api.loading": ("load", "write_report"),
@@ -28,12 +28,12 @@ _MODULES = {
     "api.moves": ("MovesResult", "play_moves"),
     "api.planning": ("PlanResult", "plan"),
     "api.regressions": ("DiffResult", "diff"),
-    "api.results": ("Comparison", "FailoverResult", "ThroughputResult"),
-    "api.studies": ("Plot", "StudyResult", "plot", "study"),
+    "api.results": ("Comparison", "ElectionsResult", "FailoverResult", "StudyResult", "ThroughputResult"),
+    "api.studies": ("Plot", "plot", "study"),
     "api.traces": ("ReplayResult", "replay"),
     "api.viewing": ("ViewResult", "view"),
     "contract": ("ConfigError",),
-    "experiments.runs.manifest": ("ComparisonResult", "RunOutcome"),
+    "experiments.runs.manifest": ("RunOutcome",),
     "experiments.config.scenario": ("Scenario",),
     "report.paper": ("RunPlots",),
     "simulation.processes": ("Simulation",),
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from consensus_bench.api.broken_variants import BreakResult, break_
     from consensus_bench.api.fault_injection import SoakResult, soak
     from consensus_bench.api.histories import HistoryResult, check_history
-    from consensus_bench.api.leader_election import ElectionsResult, elections
+    from consensus_bench.api.leader_election import elections
     from consensus_bench.api.live_runs import run_live
     from consensus_bench.api.livelocks import LivenessResult, liveness
     from consensus_bench.api.loading import load, write_report
@@ -53,13 +53,13 @@ if TYPE_CHECKING:
     from consensus_bench.api.moves import MovesResult, play_moves
     from consensus_bench.api.planning import PlanResult, plan
     from consensus_bench.api.regressions import DiffResult, diff
-    from consensus_bench.api.results import Comparison, FailoverResult, ThroughputResult
-    from consensus_bench.api.studies import Plot, StudyResult, plot, study
+    from consensus_bench.api.results import Comparison, ElectionsResult, FailoverResult, StudyResult, ThroughputResult
+    from consensus_bench.api.studies import Plot, plot, study
     from consensus_bench.api.traces import ReplayResult, replay
     from consensus_bench.api.viewing import ViewResult, view
     from consensus_bench.contract import ConfigError
     from consensus_bench.experiments.config.scenario import Scenario
-    from consensus_bench.experiments.runs.manifest import ComparisonResult, RunOutcome
+    from consensus_bench.experiments.runs.manifest import RunOutcome
     from consensus_bench.report.paper import RunPlots
     from consensus_bench.simulation.processes import Simulation
     from consensus_bench.topology import load_topology

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Unpack
 
 from consensus_bench.api.keywords import expands
-from consensus_bench.api.results import ElectionsResult as ElectionsResult
+from consensus_bench.api.results import ElectionsResult
 from consensus_bench.api.running import as_result, run_experiment
 from consensus_bench.api.scenarios import ScenarioLike
 from consensus_bench.api.settings import ElectionsSettings

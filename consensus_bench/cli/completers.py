@@ -24,7 +24,7 @@ def _completer(names: Callable[[click.Context], Iterable[str]]) -> Completer:
 
 
 def _site_names(ctx: click.Context) -> list[str]:
-    from consensus_bench.experiments.config.scenario import DEFAULT_TOPOLOGY
+    from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
     from consensus_bench.topology import load_topology
 
     try:

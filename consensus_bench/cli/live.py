@@ -94,7 +94,7 @@ def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: boo
     from consensus_bench.api.kinds import kind_at
     from consensus_bench.api.live_runs import run_changed
     from consensus_bench.experiments.runs.checkpoints import read_manifest
-    from consensus_bench.report.live import busy_warning
+    from consensus_bench.report.common.pages.live_notes import busy_warning
 
     with resumable(quiet or as_json, has_report=True) as progress:
         result = run_changed(source, changes, etcd, progress)

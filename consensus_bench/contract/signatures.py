@@ -1,7 +1,7 @@
 """Recognises files written by consensus-bench from their name and content, so that output.py may overwrite them.
 
-This is the fallback for files without a recorded checksum: traces, output of releases before 0.2.0, and the files of a
-study that ran on several machines.
+This is the fallback for files without a recorded checksum: traces, the files of a study that ran on several machines,
+and any folder that lacks the list of checksums.
 """
 
 from __future__ import annotations

@@ -19,7 +19,7 @@ from consensus_bench.live.wal import READ_BYTES
 from consensus_bench.live.wire import Counters, Note, Poll, Response
 from consensus_bench.simulation.network import TICK_BITS, TICKS
 from consensus_bench.simulation.operations import PATHS
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification import Check
 from consensus_bench.verification.local_reads import LocalReads
 

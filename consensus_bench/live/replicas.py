@@ -30,7 +30,7 @@ from consensus_bench.live.frames import FrameStream
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import until
 from consensus_bench.live.wal import read_records
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification import Check, Verifier
 from consensus_bench.verification.local_reads import LocalReads, check_permitted, selects_local_reads
 

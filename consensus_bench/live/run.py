@@ -26,8 +26,9 @@ from consensus_bench.live.replicas import ReplicaCluster, ReplicaFailed
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import until
 from consensus_bench.live.wire import Counters, Poll
+from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.faults.effects import Injected
-from consensus_bench.simulation.world import SECOND_NS, Settings, Usage
+from consensus_bench.simulation.world_state import SECOND_NS, Settings
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:

@@ -15,6 +15,7 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.elections import tables as election_tables
+from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, run_trial, trials
 from consensus_bench.experiments.metrics import latency
@@ -145,7 +146,7 @@ def _from_trial(name: str, site: str, cost: FaultImpact) -> float:
     return downtime_of(outage) if outage.ongoing or outage.unavailable_ms is None else outage.unavailable_ms
 
 
-def _elections(task: Task, prepared: elections.Prepared, stop: Callable[[], bool]) -> dict[str, float | None]:
+def _elections(task: Task, prepared: Prepared, stop: Callable[[], bool]) -> dict[str, float | None]:
     times_ms = []
     for number in range(prepared.trials):
         if stop():

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.contract.text import joined
 from consensus_bench.report.player.scene import Panel, Scene
 from consensus_bench.reruns.operations import Operation, OperationPanel
 from consensus_bench.reruns.panels import read_states

@@ -16,7 +16,8 @@ from consensus_bench.contract import Command, Replica
 from consensus_bench.simulation.events import Arrival, Incarnation, Reply, Response
 from consensus_bench.simulation.network import Link
 from consensus_bench.simulation.routes import Relayed
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 CLIENT: Final = -1
 _HANDLERS: Final = {"on_start": "start", "recover": "restart", "on_request": "request", "on_timer": "timer"}

@@ -14,7 +14,8 @@ import msgspec
 
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.workload import Operation, Workload, operations
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 FIRST_PROBE_KEY: Final = 1 << 59
 """No workload has keys as high as this."""

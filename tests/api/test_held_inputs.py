@@ -20,7 +20,7 @@ from consensus_bench.experiments.config.held_tables import with_table_labels
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.runs.user_processes import process_spec
-from consensus_bench.simulation.processes import find_process
+from consensus_bench.simulation.process_loading import find_process
 from consensus_bench.topology import frames
 
 SITES = ["ams", "lon", "nyc"]

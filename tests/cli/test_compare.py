@@ -25,12 +25,13 @@ from text_checks import mentions
 import consensus_bench.report
 from consensus_bench import cli
 from consensus_bench.cli.compare import command as compare_command
-from consensus_bench.cli.options import changes_from_flags, settings_of
+from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.cli.run import command as run_command
 from consensus_bench.cli.running import show_progress
 from consensus_bench.contract import ConfigError, PropertyViolated
 from consensus_bench.contract.registry import display_name
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.flag_values import settings_of
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.config.toml import to_toml

@@ -13,7 +13,8 @@ from fault_worlds import MATRIX, loaded
 from worlds import geography
 
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 DAMAGES = {
     "lost disk": ["crash:p1@3+0.3,disk=lose"],

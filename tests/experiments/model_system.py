@@ -12,7 +12,7 @@ from consensus_bench.experiments.metrics.latency import Latencies
 from consensus_bench.experiments.runs.measure import Numbers, Result
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.runs.steady_state import Service
-from consensus_bench.simulation.world import Usage
+from consensus_bench.simulation.fault_free_world import Usage
 
 ROUND = {
     "topology": str(Path(__file__).with_name("round_numbers.csv")), "sites": ["A", "B", "C"], "leader": "A",

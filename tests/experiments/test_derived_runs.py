@@ -9,7 +9,7 @@ from consensus_bench.experiments.config.run_list import main_settings, plan
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.elections import resolve as elections
 from consensus_bench.experiments.elections.settings import Elections
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 
 UNUSUAL = {
     "topology": "aws-2020",

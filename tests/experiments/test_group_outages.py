@@ -12,7 +12,8 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
 from consensus_bench.experiments.failover.trial import run_trial, trials
-from consensus_bench.experiments.throughput.tasks import Search, scorecard_searches
+from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.experiments.throughput.tasks import scorecard_searches
 
 OTHER_SITES = ("us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
 

@@ -19,7 +19,7 @@ from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 from consensus_bench.experiments.metrics.weighted import mean_by_share
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, Claim
 from consensus_bench.experiments.runs.manifest import manifest_settings
-from consensus_bench.experiments.runs.runner import WorkerDied
+from consensus_bench.experiments.runs.pool import WorkerDied
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.runs.tables import SUMMARY, mean_over_sites_ms, summary_rows
 from consensus_bench.experiments.runs.typed_manifest import Manifest

@@ -33,7 +33,8 @@ from consensus_bench.report.answers.bottlenecks import short_causes, short_limit
 from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum
 from consensus_bench.report.common.setup.conditions import run_lines
 from consensus_bench.simulation.workload import Workload, operations
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 THREE: dict[str, Any] = {"sites": ["Virginia", "Oregon", "Dublin"], "protocols": ["raft"]}
 UNEVEN: dict[str, Any] = {**THREE, "client_sites": ["Virginia=7", "Oregon=2", "Dublin"]}

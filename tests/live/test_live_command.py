@@ -32,7 +32,8 @@ from consensus_bench.live.etcd.gateway import Gateway, RequestFailed
 from consensus_bench.live.experiment import _command, run_live
 from consensus_bench.live.scenario import prepare_live
 from consensus_bench.live.wire import Counters
-from consensus_bench.report.live import busy_warning, live_sections, median_text
+from consensus_bench.report.common.pages.live_notes import busy_warning
+from consensus_bench.report.live import live_sections, median_text
 
 SMALL = ["--sites", "us-east-1:3", "--zone-rtt", "20", "--clients", "1", "--warmup", "0.1"]
 

@@ -37,7 +37,7 @@ def test_page_is_current(name):
 
 def test_every_export_is_documented():
     headings = re.findall(r"^### (\w+)$", page("api.md"), re.MULTILINE)
-    assert {*consensus_bench.api.__all__} - {*headings} == {"Scenario", "RunOutcome", "ComparisonResult"}
+    assert {*consensus_bench.api.__all__} - {*headings} == {"Scenario", "RunOutcome"}
 
 
 def test_every_scenario_key_is_documented():

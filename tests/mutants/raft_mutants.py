@@ -32,9 +32,10 @@ from consensus_bench.protocols.raft.core import (
     RequestVote,
     Vote,
 )
-from consensus_bench.protocols.raft.elections import Elections, PreVote
+from consensus_bench.protocols.raft.elections import Elections
 from consensus_bench.protocols.raft.log import LogEntry
 from consensus_bench.protocols.raft.membership import Members, Membership
+from consensus_bench.protocols.raft.pre_vote import PreVote
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed, Reads
 from consensus_bench.protocols.raft.repair.repair import AskTerm, Repair, TermReply
 from consensus_bench.protocols.raft.repair.salvage import GapSnapshot, Salvage

@@ -12,7 +12,8 @@ from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 ROOT = Path(__file__).parents[2]
 PROTOCOLS = ROOT / "protocols"

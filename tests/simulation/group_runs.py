@@ -11,7 +11,8 @@ from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.measure import Result, run_and_check
 from consensus_bench.simulation.faults.nemesis import KINDS, SAFE
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 MINI_RAFT = f"{Path(__file__).parents[2] / 'docs/examples/mini_raft.py'}:MiniRaft"
 _PROTOCOLS = ["raft", "raft", "raft-etcd", "raft-hashicorp", "multi-paxos", "multi-paxos", "multi-paxos", MINI_RAFT]

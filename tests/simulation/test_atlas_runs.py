@@ -18,7 +18,8 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.atlas import Atlas
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.topology import load_topology
 
 SIZES = [(3, 1), (4, 1), (5, 1), (5, 2), (6, 2), (7, 1), (7, 2), (7, 3), (9, 4)]

@@ -14,7 +14,8 @@ from worlds import MS, geography
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 SLOW_LINKS = msgspec.structs.replace(find_profile("m5-large"), link_mbps=10.0)
 

@@ -26,7 +26,8 @@ from worlds import NS_PER_MS, geography_of, quorum_ms, round_trip_ms
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.topology import Topology, load_topology, summarise, topology_names
 from consensus_bench.topology.deployment import resolve_sites
 

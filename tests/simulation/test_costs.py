@@ -13,7 +13,8 @@ from worlds import MS, Ping, Toy, toy_world, uniform
 from consensus_bench.contract import NOOP, Command, Context, Message
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 US = 1000
 

@@ -14,7 +14,8 @@ from consensus_bench.simulation.network import NO_JITTER, Geography
 from consensus_bench.simulation.process_loading import ProcessError
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification.acknowledged import ACKNOWLEDGED
 
 RTTS = [[0, 40, 100, 60], [40, 0, 80, 30], [100, 80, 0, 20], [60, 30, 20, 0]]

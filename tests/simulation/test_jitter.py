@@ -14,7 +14,8 @@ from consensus_bench.contract import Context
 from consensus_bench.simulation.network import PERSISTENCE_S, TICK_BITS, TICKS, Jitter
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 THREE_SITES = geography([[0.0, 120, 200], [120, 0, 260], [200, 260, 0]])
 

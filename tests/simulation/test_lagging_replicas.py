@@ -21,7 +21,8 @@ from consensus_bench.simulation.hot_path import SimulatorContext
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.send_queues import SendQueues
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 all_protocols = pytest.mark.parametrize("protocol", PROTOCOLS)
 FAR = (0, 20, 300)

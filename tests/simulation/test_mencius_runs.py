@@ -14,7 +14,8 @@ from worlds import geography_of, quorum_ms
 from consensus_bench.protocols.mencius import Mencius
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.topology import load_topology
 
 

@@ -11,7 +11,8 @@ import pytest
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 FSYNC_MS = 1.0
 ONE_WAY_NS = ((0, 250_000, 300_000), (250_000, 0, 250_000), (300_000, 250_000, 0))

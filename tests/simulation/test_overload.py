@@ -9,7 +9,8 @@ from worlds import geography, uniform
 
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS, Settings
 
 SLOW = msgspec.structs.replace(find_profile("zero"), name="slow", receive_us=1000.0)
 """At 1 ms per message and up to six messages per command, a leader of five replicas commits about 170 per second."""

@@ -13,7 +13,7 @@ from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import NO_JITTER
-from consensus_bench.simulation.processes import ProcessError, find_process
+from consensus_bench.simulation.process_loading import ProcessError, find_process
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.workload_trace import ROW, WorkloadTrace

@@ -20,7 +20,8 @@ from consensus_bench.experiments.config.client_forms import cluster_at
 from consensus_bench.simulation.network import NO_JITTER, Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 
 def asymmetric(size: int, seed: int) -> Geography:

@@ -15,7 +15,8 @@ from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.simulation.network import TcpWindow
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 PING_BYTES = 74
 PROTOCOLS = ["multi-paxos", "raft", "epaxos"]

@@ -12,7 +12,7 @@ from worlds import MATRIX, geography, world
 from consensus_bench.simulation.events import Arrival, Response
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS
+from consensus_bench.simulation.world_state import SECOND_NS
 
 PROTOCOLS = ("multi-paxos", "raft", "epaxos")
 

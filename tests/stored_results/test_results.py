@@ -16,7 +16,7 @@ from consensus_bench.contract.output import check_output, writing
 from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.runs import runner
 from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.throughput.tasks import Findings
+from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.report import load
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.winners.decision import ESTIMATE_ERROR

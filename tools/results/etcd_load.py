@@ -25,7 +25,7 @@ from consensus_bench.live.etcd.cluster import EtcdCluster
 from consensus_bench.live.etcd.disk import StallableDisk, check_can_stall
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.sandbox import Sandbox
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 
 FOLDER: Final = RESULTS / "etcd-load"

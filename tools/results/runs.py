@@ -17,8 +17,9 @@ from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.search import NOT_SATURATED
-from consensus_bench.experiments.throughput.tasks import Findings, Search
 
 
 def checked(result: RunOutcome) -> Path:

@@ -83,7 +83,7 @@ def _side(game: Game, step: int, text: str, names: list[str]) -> Side:
     execution = game.network.execution
     reasons = [each.text for found in reasons_of(game.trace())[step - 1 : step] for each in found]
     parts = []
-    for method in dict.fromkeys(getattr(execution.protocol, name) for name in names):  # a former name is an alias
+    for name in names:
         with suppress(OSError, TypeError):  # a generated method has no source
-            parts.append(textwrap.dedent(inspect.getsource(method)))
+            parts.append(textwrap.dedent(inspect.getsource(getattr(execution.protocol, name))))
     return Side(" ".join([text, *reasons]).rstrip(), "\n".join(parts))

@@ -8,7 +8,7 @@ from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.report.labels import command_label
 from consensus_bench.checking.report.reasons import majorities
 from consensus_bench.contract import Command
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.contract.text import joined
 
 _MAX_SHOWN: Final = 2
 

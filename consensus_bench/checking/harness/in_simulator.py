@@ -30,7 +30,8 @@ from consensus_bench.simulation.network import Geography, Link, constant_delay
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.randomness import plain_stream
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification.acknowledged import check_acknowledged
 from consensus_bench.verification.linearizability import LINEARIZABILITY
 from consensus_bench.verification.online import VALIDITY

@@ -16,7 +16,7 @@ from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.checking.report.labels import command_label, label_of
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.contract.text import joined
 from consensus_bench.report.player.scene import Passage, Scene
 
 SHIPPED: Final = "consensus_bench.protocols."

@@ -18,7 +18,7 @@ from consensus_bench.checking.report.epaxos_reasons import epaxos_reasons
 from consensus_bench.checking.report.labels import command_label, message_of
 from consensus_bench.contract import Ballot, Command, ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.contract.text import joined
 from consensus_bench.report.player.wording import dotted
 
 _CORES: Final = [f"consensus_bench.protocols.{name}" for name in ("basic_paxos", "multi_paxos.core", "raft.core")]

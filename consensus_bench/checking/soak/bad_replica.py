@@ -16,7 +16,7 @@ import msgspec
 from consensus_bench.checking.soak.healthy_sites import HEALTHY_SITES, SLOW_REPLICAS
 from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Options, ns
-from consensus_bench.contract.registry import replicas_in
+from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.latency import column, rounded

@@ -17,7 +17,7 @@ from consensus_bench import contract
 from consensus_bench.checking.random_runs.faults import survivable
 from consensus_bench.checking.soak.pairs import DISK_LOSS
 from consensus_bench.contract import HandOver, Replica
-from consensus_bench.contract.registry import replicas_in
+from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.simulation.faults import AnyFault, Fault, Nemesis
 from consensus_bench.simulation.faults.kinds import (
     ChangeMembers,

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from consensus_bench.contract import Options, View
 from consensus_bench.contract.options import option_value
-from consensus_bench.contract.registry import replicas_in
+from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.text import explain
 from consensus_bench.topology.closed_forms import Roles, majority
 

@@ -32,7 +32,8 @@ from consensus_bench.experiments.runs.measure import ANSWERED, Result, run_and_c
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.recorder import Recorded, Recorder
-from consensus_bench.simulation.world import SECOND_NS, Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS, Settings
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:

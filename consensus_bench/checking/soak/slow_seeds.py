@@ -10,7 +10,7 @@ from itertools import count
 from typing import Final
 
 from consensus_bench.checking.soak.world import SoakWorld
-from consensus_bench.simulation.world import SECOND_NS
+from consensus_bench.simulation.world_state import SECOND_NS
 
 _INTERVAL_S: Final = 30.0
 _CLEAR_LINE: Final = "\r\x1b[K"

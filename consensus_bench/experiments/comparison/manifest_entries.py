@@ -21,7 +21,7 @@ from consensus_bench.experiments.metrics.treatment import faults_before_load
 from consensus_bench.experiments.runs.manifest import manifest_of
 from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.runs.typed_manifest import Deviation
-from consensus_bench.experiments.throughput.tasks import Findings
+from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.inputs.notices import with_facts
 
 

@@ -11,7 +11,7 @@ from consensus_bench.experiments.config.rates import light_clients
 from consensus_bench.experiments.config.run_list import Run, expected_utilization, rate_of
 from consensus_bench.experiments.runs.measure import Numbers, Result
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 
 LIGHT_LOAD: Final = "light_load"
 """The name of the scenario's workload with fewer clients, which a saturated comparison adds."""

@@ -21,7 +21,8 @@ from consensus_bench.simulation.machine import Machine
 from consensus_bench.simulation.network import NO_JITTER, Geography, Jitter
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 PROTOCOL: Final = "basic-paxos"
 CHUNK: Final = 50

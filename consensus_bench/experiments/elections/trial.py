@@ -29,7 +29,8 @@ from consensus_bench.simulation.network import Geography, Link, constant_delay
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.randomness import constant, plain_stream
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 
 LIMIT: Final = 1000
 """A trial times out after this multiple of the longest election timeout, but not before ``MIN_LIMIT_NS``."""

@@ -21,7 +21,7 @@ from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import Fault, Flapping
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.operations import NEVER
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table

@@ -19,7 +19,7 @@ from consensus_bench.experiments.runs.limits import LimitVerdict
 from consensus_bench.inputs.notices import Doubt, warn_once
 from consensus_bench.simulation.faults.kinds import SlowFsync, StallingDisk
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 
 ETCD_PRESET: Final = "raft-etcd"
 _FSYNCS: Final = 2

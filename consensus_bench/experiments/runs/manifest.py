@@ -62,9 +62,6 @@ class RunOutcome(msgspec.Struct, frozen=True):
         return not self.violations
 
 
-ComparisonResult = RunOutcome  # the name up to 0.5.0
-
-
 def result_in(found: RunFolder) -> RunOutcome:
     """Build the result from the folder's manifest."""
     violations = msgspec.convert(found.manifest["violations"], list[Violation])

@@ -14,7 +14,7 @@ from consensus_bench.simulation.operations import KINDS, NEVER, PATHS
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
-    from consensus_bench.simulation.world import Settings
+    from consensus_bench.simulation.world_state import Settings
 
 _TIMES: Final = ("due_ns", "sent_ns", "committed_ns", "executed_ns", "answered_ns")
 

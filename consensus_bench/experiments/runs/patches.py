@@ -49,7 +49,7 @@ def patches_of(entries: Iterable[str]) -> Iterator[str]:
 
 @cache
 def _constants(module: ModuleType) -> dict[str, object]:
-    """The numbers and strings that the module's source assigns. A module under a former name may have no file."""
+    """The numbers and strings that the module's source assigns."""
     values = dict(vars(module))
     lines = _CONSTANT.findall(Path(values["__file__"]).read_text(encoding="utf-8")) if "__file__" in values else []
     for name, expression in lines:

@@ -10,7 +10,8 @@ from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.simulation.faults.causes import has_healthy_quorum
 from consensus_bench.simulation.operations import KINDS, NEVER
 from consensus_bench.simulation.process_loading import reporting_errors
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 from consensus_bench.verification import Check
 from consensus_bench.verification.acknowledged import Attempted, check_acknowledged
 

@@ -9,7 +9,7 @@ from consensus_bench.experiments.runs.bounds import WriteQuorum
 from consensus_bench.experiments.runs.tables import SUMMARY, Row
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import ChangeMembers
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 
 
 def below_bound_cell(settings: Settings, quorum: WriteQuorum, faults: Iterable[Injected], rows: Iterable[Row]) -> int:

@@ -13,7 +13,9 @@ import msgspec
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, run_and_save
-from consensus_bench.experiments.throughput.tasks import Findings, Search, saved_result
+from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.experiments.throughput.tasks import saved_result
 
 
 class Variants(msgspec.Struct, frozen=True):

@@ -30,7 +30,7 @@ from consensus_bench.live.timing import until
 from consensus_bench.live.wire import LOOPBACK, Note, Response
 from consensus_bench.simulation.faults.kinds import StallingDisk
 from consensus_bench.simulation.randomness import plain_stream
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 
 _LOG_EVENTS: Final = {
     "became leader at term": "elected",

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.load import Frame
+from consensus_bench.report.frames import Frame
 
 LINK_FAULTS: Final = frozenset({"partition", "flapping", "swizzle", "slow-link", "lossy-link", "dropping-link"})
 DISK_FAULTS: Final = frozenset({"stalling-disk", "slow-fsync"})

@@ -7,9 +7,10 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
+from consensus_bench.contract.text import joined
 from consensus_bench.experiments.placement.results import Plan, Traffic
 from consensus_bench.experiments.placement.system_settings import SYSTEMS
-from consensus_bench.report.common.formatting import display_name, joined, seconds
+from consensus_bench.report.common.formatting import display_name, seconds
 from consensus_bench.report.common.notes import Note
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, region_of

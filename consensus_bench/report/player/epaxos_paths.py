@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from consensus_bench.contract import Command, Entry, interferes
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.contract.text import joined
 from consensus_bench.report.player.epaxos_messages import InstanceId, Statement, statements_in
 from consensus_bench.report.player.wording import dotted
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from consensus_bench.report.common.formatting import joined
+from consensus_bench.contract.text import joined
 from consensus_bench.report.player.scene import DOWN, LEADER, State
 
 NO_VOTE: Final = "no vote"

@@ -11,8 +11,8 @@ from consensus_bench.report.common.formatting import percent
 from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.pages.page import MISSING, Table, number
 from consensus_bench.report.frames import Frame, Series, split_by
+from consensus_bench.report.study.extents import value_words
 from consensus_bench.report.study.measures import AVAILABILITY, FAST_PATH, Measure
-from consensus_bench.report.study.ranking import value_words
 from consensus_bench.report.study.values import StudyValues
 from consensus_bench.report.winners.latency import MIN_SAMPLES
 

@@ -17,7 +17,7 @@ from consensus_bench.experiments.runs.probes import slowed
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 
 SURVIVING, CRASHED, HOT = RECOVERIES
 VARIANTS = {"unbatched", "batched", "forwarded", "thrifty", "tuned"}

@@ -18,7 +18,8 @@ from consensus_bench.experiments.runs.checkpoints import check_folder_matches, w
 from consensus_bench.experiments.runs.provenance import code_hash
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.throughput.run import Throughput, make_throughput
+from consensus_bench.experiments.throughput.run import Throughput
+from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.nemesis import SAFE

@@ -12,7 +12,7 @@ from consensus_bench.experiments.config.scenario import load_scenario, make_scen
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.throughput.tasks import Search
+from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.live import scenario as live
 
 TWO_CENTRES = {"sites": "Virginia:2,Ohio:2,Oregon", "witnesses": "Oregon"}

@@ -21,7 +21,7 @@ from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import Settings
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification.linearizability import LINEARIZABILITY
 from consensus_bench.verification.local_reads import CONSISTENT_PREFIX, LINEARIZABLE_WRITES
 

@@ -14,7 +14,7 @@ from consensus_bench.checking.soak.run import SoakWorld
 from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS
+from consensus_bench.simulation.world_state import SECOND_NS
 
 pytestmark = pytest.mark.interpreted
 

@@ -36,7 +36,8 @@ from consensus_bench.experiments.runs.measure import (
     measure,
 )
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
-from consensus_bench.simulation.world import Settings, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification.online import NON_TRIVIALITY
 
 MS = 1_000_000

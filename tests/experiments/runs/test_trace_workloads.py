@@ -23,7 +23,8 @@ from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.throughput.run import make_throughput, searches
+from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.report.load import load
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")

@@ -20,7 +20,6 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import WORKLOAD_KEYS
 from consensus_bench.experiments.failover.scenario import resolve_failover
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.runs.typed_manifest import Manifest
@@ -28,6 +27,7 @@ from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import CapacitySearch, FaultTrial, Simulation
 from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.checks import general_warnings
@@ -35,7 +35,7 @@ from consensus_bench.report.common.outcomes.impact import outage_text
 from consensus_bench.report.common.pages.page import Table
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.memo import remembering
-from consensus_bench.report.study.ranking import value_words
+from consensus_bench.report.study.extents import value_words
 from consensus_bench.report.study.sites import site_tables
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.workload import Workload

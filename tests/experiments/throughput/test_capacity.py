@@ -20,11 +20,14 @@ from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.runs.measure import Numbers, measure
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput import prober
-from consensus_bench.experiments.throughput.run import make_throughput, searches
+from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.search import ProbeAt, find_capacity, predicted, within_slo
-from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, Findings, Search, scorecard_searches
+from consensus_bench.experiments.throughput.settings import make_throughput
+from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, scorecard_searches
+from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.operations import COLUMNS
-from consensus_bench.simulation.world import Usage
 
 
 def model(capacity: float, kind: str = "linear") -> ProbeAt:

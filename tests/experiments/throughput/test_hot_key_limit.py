@@ -12,11 +12,12 @@ from consensus_bench.experiments.metrics.backlog import Backlog, backlog
 from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.runs.measure import Numbers, Result, measure
 from consensus_bench.experiments.runs.probes import Probe
+from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.search import Capacity, bottleneck
-from consensus_bench.experiments.throughput.tasks import Findings, scorecard_searches
+from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
+from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.operations import COLUMNS
-from consensus_bench.simulation.world import Usage
 
 MS = 1_000_000
 

@@ -14,7 +14,8 @@ from worlds import geography
 
 from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 PROTOCOLS = ("raft", "multi-paxos", "raft-etcd")
 each_protocol = pytest.mark.parametrize("protocol", [slow_if(name == "raft-etcd", name) for name in PROTOCOLS])

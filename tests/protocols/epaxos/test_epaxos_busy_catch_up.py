@@ -15,7 +15,7 @@ from consensus_bench.protocols.common.flow_control import chunk_bytes, command_b
 from consensus_bench.protocols.epaxos.catch_up import CatchUp
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS
+from consensus_bench.simulation.world_state import SECOND_NS
 
 pytestmark = [pytest.mark.slow, pytest.mark.interpreted]
 

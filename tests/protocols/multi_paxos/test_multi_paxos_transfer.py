@@ -33,7 +33,8 @@ from consensus_bench.protocols.multi_paxos.core import (
 )
 from consensus_bench.protocols.multi_paxos.leases import Extend, Extended
 from consensus_bench.protocols.multi_paxos.transfer import Alive, Declined, TakeOver
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 A, B = put(1, client=1), put(1, client=2)
 GET = Command(3, 1, "get", "x")

@@ -67,8 +67,8 @@ from consensus_bench.protocols.raft.core import (
     RequestVote,
     Vote,
 )
-from consensus_bench.protocols.raft.elections import PreVote, PreVoteReply
 from consensus_bench.protocols.raft.log import Log, LogEntry
+from consensus_bench.protocols.raft.pre_vote import PreVote, PreVoteReply
 from consensus_bench.protocols.raft.transfer import Durable, Resigned
 
 

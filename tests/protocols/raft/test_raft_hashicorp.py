@@ -16,9 +16,9 @@ from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
 from consensus_bench.protocols.common.peers import Probe
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict
-from consensus_bench.protocols.raft.elections import PreVote
 from consensus_bench.protocols.raft.hashicorp import RaftHashicorp
 from consensus_bench.protocols.raft.inflights import CommitNotice, Noticed
+from consensus_bench.protocols.raft.pre_vote import PreVote
 from consensus_bench.simulation.world import World
 
 SURVIVORS = (1, 2)

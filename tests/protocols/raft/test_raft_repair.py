@@ -17,7 +17,7 @@ from consensus_bench.contract.steps import Deliver, Recover, Timer, step
 from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict, Refused, RequestVote, Vote
-from consensus_bench.protocols.raft.elections import PreVote, PreVoteReply
+from consensus_bench.protocols.raft.pre_vote import PreVote, PreVoteReply
 from consensus_bench.protocols.raft.repair.repair import UNKNOWN, AskTerm, TermReply
 from consensus_bench.protocols.raft.transfer import TimeoutNow
 

@@ -26,7 +26,8 @@ from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, RequestVote, Vote
 from consensus_bench.protocols.raft.reads import Confirmed
 from consensus_bench.protocols.raft.transfer import Declined, TimeoutNow
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 
 def new_leader(**options: Any) -> Raft:

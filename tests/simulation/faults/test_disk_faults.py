@@ -15,7 +15,8 @@ from consensus_bench.contract.context import FORGET, PERSIST
 from consensus_bench.simulation.faults.disk import FaultyDisk
 from consensus_bench.simulation.randomness import constant
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 
 def recovered(world: World, replica: int = 1) -> dict[Any, Any]:

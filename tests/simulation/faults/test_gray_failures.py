@@ -10,7 +10,8 @@ import pytest
 from fault_worlds import loaded
 
 from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 FAULTS = {
     "the leader's disk stalls": "stalling-disk:leader@2+4",

@@ -10,7 +10,8 @@ import pytest
 from fault_worlds import Pinger, loaded, pings_received, run_toys
 from worlds import MS, geography, uniform
 
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 ALL_PAIRS = [(a, b) for a in range(3) for b in range(3) if a != b]
 

@@ -10,7 +10,8 @@ from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.operations import KINDS, NEVER
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 from consensus_bench.verification import History
 
 

@@ -15,7 +15,8 @@ from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import NO_JITTER, Jitter
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.simulation.world import SECOND_NS, World
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
 
 IDLE = Workload(clients=1, think_ms=500.0)
 

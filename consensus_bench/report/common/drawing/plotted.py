@@ -16,7 +16,7 @@ from matplotlib.lines import Line2D
 from matplotlib.patches import StepPatch
 from matplotlib.ticker import FixedLocator, FuncFormatter, PercentFormatter
 
-from consensus_bench.report.common.drawing.wrapping import one_line as one_line
+from consensus_bench.report.common.drawing.wrapping import one_line
 
 _MAX_CELLS: Final = 2_500
 """A larger heat map has no values: its cells are too small to point at, and would bloat the page."""

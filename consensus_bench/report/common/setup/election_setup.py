@@ -8,10 +8,10 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.contract.text import joined
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.elections.resolve import one_way_bounds
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedScenario
-from consensus_bench.report.common.formatting import joined
 from consensus_bench.topology import load_topology, topology_names
 
 _START_OF_TIMING: Final = {
