@@ -171,3 +171,13 @@ def test_a_failover_and_its_study_say_that_they_probe(tmp_path):
     assert rows["other_sites_ms"].iloc[0] == pytest.approx(single.downtimes()["downtime_ms"].item())
     [panel] = failover_scene(StoredTrials(single.folder, None), "raft", 1).panels
     assert f"{rows['other_sites_ms'].iloc[0]:,.0f} ms" in panel.result
+
+
+@pytest.mark.slow
+def test_the_writes_that_time_an_outage_of_groups_do_not_lengthen_it():
+    """A site needs a request's way to the new leader, and one commit, on top of the election."""
+    workload = {"size": 1_000_000, "rate": 0.01}
+    [trial] = trials(prepare_failover({"protocols": ["raft+groups"], "workload": workload, "seeds": 1, "duration": 9}))
+    impact = run_trial(trial, lambda: False)[0].cost
+    waits_ms = [impact.outages[site].longest_wait_ms for site in trial.sites if site not in impact.fault_sites]
+    assert impact.last_leader_ms < max(waits_ms) < impact.last_leader_ms + 500
