@@ -176,7 +176,7 @@ def test_a_short_level_that_passes_an_overload_does_not_overrule_a_search_at_ful
 def test_a_busy_level_that_still_drains_its_first_backlog_warms_up_longer(served_share, factor):
     def draining(run):
         result = Model()(run)
-        if run.purpose != "load":
+        if run.settings.is_paced:
             return result
         backlog = replace(result.numbers.backlog, completed_ops=served_share * run.level)
         return replace(result, numbers=replace(result.numbers, backlog=backlog))

@@ -193,3 +193,47 @@ def test_a_slow_probe_sees_a_small_overload():
     """One write at a time commits in the round trip of 60 ms from C to A, so no resource is full at the maximum."""
     search = planned(**ROUND | {"leader": "C"}, options={"*": {"window": 1}})
     assert searched(search).capacity.ops == pytest.approx(1000 / 60, rel=0.02)
+
+
+def bursty(at_random, **settings):
+    """Search a CPU that sustains 100 paced ops/s, and fares as ``at_random`` says under random arrivals."""
+
+    def result_of(run):
+        rate = run.settings.workload.rate
+        found = probe(rate, min(rate, 100), min(1, rate / 100)) if run.settings.is_paced else at_random(rate)
+        return Result(run.key, [], found.numbers)
+
+    return Findings(planned(**ROUND | settings), result_of)
+
+
+@pytest.mark.parametrize("load_rates", ["auto", []])
+@pytest.mark.parametrize(
+    "overloaded",
+    [lambda rate: probe(rate, cpu=0.98, p99_ms=10_007), lambda rate: probe(rate, 60, cpu=1)],
+    ids=["timeouts", "backlog"],
+)
+def test_a_maximum_that_random_arrivals_refute_is_lowered_with_or_without_a_sweep(overloaded, load_rates):
+    found = bursty(lambda rate: probe(rate, cpu=rate / 70) if rate < 70 else overloaded(rate), load_rates=load_rates)
+    assert 70 / 1.1 <= found.capacity.ops < 70
+    assert found.capacity.resource == "CPU"
+    levels = [run.settings.workload.rate for run in found.runs if run.purpose == "load"]
+    assert len({*levels}) == len(levels) == (7 if load_rates else 0)
+    assert len({run.key for run in found.runs}) == len(found.runs)
+
+
+def test_timeouts_at_any_load_do_not_lower_the_maximum():
+    assert bursty(lambda rate: probe(rate, cpu=rate / 100, p99_ms=10_007)).capacity.ops == pytest.approx(100)
+
+
+def test_the_sweep_reuses_the_run_that_confirms_the_maximum():
+    found = bursty(lambda rate: probe(rate, cpu=rate / 100), load_rates="auto")
+    assert [run.purpose for run in found.runs if run.settings.workload.rate == 85] == ["load"]
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_a_slow_cpu_sustains_fewer_random_arrivals_than_paced_ones():
+    """In direct runs of 200 s, the p99 is 0.7 s at 55 ops/s, and the client timeout at 62. Paced, 73 are served."""
+    fault = "slow-cpu:us-east-1c@0,factor=1,delay=5ms"
+    given = {"protocols": ["epaxos"], "sites": ["Virginia:3"], "workload": {"size": 100_000}, "faults": [fault]}
+    assert 55 <= searched(planned(**given, leader="best", profile="m5-large")).capacity.ops < 62
