@@ -47,7 +47,7 @@ OF_KIND: Final[dict[str, dict[str, Metric]]] = {
 METRICS: Final = {name: each for table in (*OF_KIND.values(), BY_PROTOCOL.metrics) for name, each in table.items()}
 
 _WEIGHTED: Final = (*SCORECARD_LATENCIES, *variants(SCORECARD_LATENCIES))
-_BY_METHOD: Final = ("max_throughput_batched_ops", "failover_ms", "failover_worst_site_ms")
+_BY_METHOD: Final = ("max_throughput_batched_ops",)
 """The scorecard's other columns that the two versions of the method define differently (docs/compatibility.md)."""
 _DOWNTIMES_BY_KIND: Final = {
     "failover": ("downtime_ms", "other_sites_ms", "key_stall_ms", "elect_ms"),
@@ -250,9 +250,6 @@ def _scorecard(run: ComparisonFolder) -> Iterator[Series]:
         selected["max_throughput_configured_ops"] = searches["as_configured"] == 1
         selected["max_throughput_best_ops"] = searches["variant"].notna()
     yield from (by_seed(searches[rows], "max_throughput_ops", name) for name, rows in selected.items() if rows.any())
-    if len(run.crash):
-        yield by_seed(run.crash.query("site == 'ALL'"), "downtime_ms", "failover_ms")
-        yield by_seed(run.crash.query("site != 'ALL'"), "downtime_ms", "failover_worst_site_ms")
 
 
 def _scorecard_definitions(run: ComparisonFolder) -> dict[str, str]:

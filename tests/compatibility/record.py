@@ -2,9 +2,9 @@
 
     python tests/compatibility/record.py SOURCES NAME
 
-SOURCES is an unpacked release (``git archive``). NAME.tar.xz gets the output of the ``RUNS`` and the ``COPIED`` folders,
-NAME.json the commands and the protocols' default options, and NAME.plan.msgpack the plan of the recorded study. Never
-edit these files.
+SOURCES is an unpacked release (``git archive``). NAME.tar.xz gets the output of the ``RUNS`` and the ``COPIED``
+folders, NAME.json the commands and the protocols' default options, and NAME.plan.msgpack the plan of the recorded
+study. Never edit these files.
 """
 
 import json

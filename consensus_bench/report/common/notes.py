@@ -15,7 +15,7 @@ class Note(str):
     """A ``fact`` about a result, and ``advice`` for whoever can repeat the run. Only the advice may name a flag.
 
     A "warning" makes a number doubtful. A "condition" says what was simulated or what happened, and a "caveat" how real
-    code differs from the model. A note is also its own text, because released functions return notes as strings.
+    code differs from the model. A note is also its own text, so that it can stand among other sentences.
     Advice in lower case continues the fact's sentence.
     """
 

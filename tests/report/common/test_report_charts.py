@@ -11,7 +11,8 @@ import pytest
 import run_folder
 from blank_figures import skip_rendering
 
-from consensus_bench.report.compare.write import draw_panels, write_report
+from consensus_bench import write_report
+from consensus_bench.report.compare.write import draw_panels
 from consensus_bench.report.load import load
 
 
