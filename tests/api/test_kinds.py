@@ -188,11 +188,9 @@ def test_a_percentile_of_too_few_samples_gives_status_3(tmp_path, monkeypatch):
     assert [status(9, "p90_ms=9000"), status(10, "p90_ms=9000"), status(9, "p90_ms=1")] == [3, 0, 1]
 
 
-def test_an_elections_result_keeps_its_constructor_and_can_be_pickled(finished):
+def test_an_elections_result_can_be_pickled(finished):
     result = finished("elections", limits=["max_ms=1"])
     assert pickle.loads(pickle.dumps(result)) == result
-    built = consensus_bench.ElectionsResult(result.folder, [5.0], True)
-    assert (built.summary["max"], built.reused, built.ok) == (5.0, True, True)
 
 
 def test_a_study_rejects_a_limit_of_another_kind_before_it_runs(tmp_path):

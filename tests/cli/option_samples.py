@@ -67,7 +67,6 @@ TABLE: dict[str, list[Sample]] = {
     "--table-zero": [None, "missing"],
     "--table-decimal": [None, "point"],
     "--table-delimiter": [None, "comma"],
-    "--table-rules": [None, "0.5.0"],
     "--table-sheet": [None],  # CSV has no sheets; the "topology" mode tests this flag with JSON
     "--table-where": [None],  # the sample table has each pair once
 }
@@ -86,7 +85,6 @@ SHARED: dict[str, list[Sample]] = {
     "--preferred-leaders": [None, "Oregon,Dublin"],
     "--leader": [None, "Dublin"],
     "--route": [None, "leader", "direct"],
-    "--method": [None, "1"],
     "--protocols": ["raft", "mine=multi-paxos,epaxos"],
     "--groups": [None],  # these two need a protocol with groups; see GROUPS
     "--leaders": [None],
@@ -323,7 +321,7 @@ MODES = {
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
-        "--client-timeout --fault --precision --process --route --method --read-by --witnesses --learners "
+        "--client-timeout --fault --precision --process --route --read-by --witnesses --learners "
         "--preferred-leaders --zipf-constant --locality",
     ),
     "elections": Mode(

@@ -24,7 +24,7 @@ NAMES = (HERE / "manual/names.txt").read_text(encoding="utf-8").splitlines()[1:]
 with tarfile.open(HERE / "manual/pages.tar.xz") as archive:
     FILES = {member.name: archive.extractfile(member).read().decode() for member in archive if member.isfile()}
 COMMAND = re.compile(r"^ {4}consensus-bench ([a-z].*)", re.M)
-SIGNATURE = re.compile(r"```python\n(\w+)(\(\n.*?\n\))", re.S)
+SIGNATURE = re.compile(r"```python\n([a-z_]+)(\(\n.*?\n\))", re.S)
 SMALL = {"sites": ["Virginia", "Ohio", "Oregon"], "rate": 30, "duration": 2, "runs": 1, "no_sweeps": True, "jobs": 1}
 
 
@@ -77,7 +77,7 @@ def test_each_python_name_exists():
 
 
 def test_each_function_takes_its_arguments_in_the_same_order():
-    signatures = SIGNATURE.findall(FILES["docs/api.md"])
+    signatures = SIGNATURE.findall(FILES["docs/api.md"].replace("    *,\n    **", "    **"))
     assert len(signatures) > 10
     for name, parameters in signatures:
         shown = ast.parse(f"def function{parameters}: ...").body[0].args

@@ -64,7 +64,7 @@ def test_the_operations_of_a_site_with_a_tiny_share(changes, expected):
 
 
 def test_the_crash_trials_of_a_comparison_have_the_loads_of_failover():
-    runs = crash_runs(prepare(sized(**TINY | {"protocols": "epaxos"})), keeps_workload=True)
+    runs = crash_runs(prepare(sized(**TINY | {"protocols": "epaxos"})))
     assert [min(run.settings.geography.loads) / 3 for run in runs] == approx([TENTH] * len(runs), rel=0.01)
 
 

@@ -11,7 +11,6 @@ from blank_figures import skip_reports
 from checking_helpers import slow_except
 
 import consensus_bench
-from consensus_bench.experiments.runs.saved_settings import changed_defaults
 from consensus_bench.report import load
 from consensus_bench.report.common.outcomes.lag import falling_behind
 
@@ -91,17 +90,6 @@ def test_a_plan(both, change, tmp_path):
     settings = {"topology": matrix, "users": ["u=3", "c"], "candidates": [*"abc"], "protocols": ["raft", "multi-paxos"]}
     for result in both(consensus_bench.plan, change, settings | {"replicas": 3, "no_proof": True, "jobs": 1}):
         assert (result.best.leader, result.best.mean_ms) == ("b", pytest.approx((3 * 30 + 60) / 4))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("command", ["compare", "failover"])
-@pytest.mark.parametrize(("cluster", "warned"), [(ZONES, ["method"]), (REGIONS, [])])
-def test_diff_warns_of_method_3_only_if_replicas_tie(command, cluster, warned, tmp_path, monkeypatch):
-    skip_reports(monkeypatch)
-    settings = cluster | QUICK | (CRASH | {"no_sweeps": True} if command == "compare" else {})
-    for method in (2, 3):
-        getattr(consensus_bench, command)(**settings, method=method, out=tmp_path / str(method))
-    assert changed_defaults(tmp_path / "2", tmp_path / "3") == warned
 
 
 @pytest.mark.slow

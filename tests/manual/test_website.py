@@ -10,7 +10,7 @@ from visitor_searches import SEARCHES
 
 from consensus_bench.report import load
 from consensus_bench.report.common.pages.page import Table
-from consensus_bench.report.compare.text.findings import findings
+from consensus_bench.report.compare.text.conclusions import main_answers
 from consensus_bench.report.compare.text.rows import score_rows
 from tools.website.keywords import KEYWORDS, WEIGHTS
 from tools.website.links import problems
@@ -83,7 +83,7 @@ def test_the_scorecard_has_the_values_and_conclusions_of_the_reference():
     [batched] = [row for row in score_rows(run) if row.key == "max_throughput_best_ops"]
     cells = shown.xpath(".//tr[th = $label]/td", label=batched.label.strip())
     assert [cell.text_content() for cell in cells] == [batched.cells[name] for name in run.protocols]
-    assert shown.xpath("ul/li/strong/text()") == [each.headline for each in findings(run).values()]
+    assert shown.xpath("ul/li/strong/text()") == [each.text for each in main_answers(run).values()]
 
 
 def test_the_table_replaces_only_the_block_of_the_scorecard(tmp_path):

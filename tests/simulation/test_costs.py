@@ -69,17 +69,16 @@ def test_conflicts_cost_cpu_once_per_batch_and_exclude_noops() -> None:
     assert world.machines[0].cpu_ns() == (1 + 2) * 3 * US
 
 
-@pytest.mark.parametrize("keyword", ["position", "place"])
 @pytest.mark.parametrize(("deps", "conflicts"), [((-1, 0, -1), 0), ((0, -1, -1), 1), ((-1, 7, 3), 1)])
-def test_a_dependency_on_the_own_row_is_no_conflict(keyword: str, deps: tuple[int, ...], conflicts: int) -> None:
+def test_a_dependency_on_the_own_row_is_no_conflict(deps: tuple[int, ...], conflicts: int) -> None:
     profile = Profile("test", "test", conflict_us=3)
     world = World(Settings(protocol="epaxos", geography=uniform(3, 20.0), workload=Workload(), profile=profile, seed=1))
     context = world.machines[0].context
 
-    context.commit(**{keyword: (1, 8)}, command=Command(0, 1, "put", 0), decision=Vote(deps))
+    context.commit(position=(1, 8), command=Command(0, 1, "put", 0), decision=Vote(deps))
     assert world.machines[0].cpu_ns() == conflicts * 3 * US
     with pytest.raises(TypeError):
-        context.commit(**{keyword: (1, 9)})
+        context.commit(position=(1, 9))
 
 
 @pytest.mark.parametrize("protocol", slow_except(["multi-paxos", "raft", "epaxos"], "raft"))

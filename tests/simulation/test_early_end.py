@@ -57,13 +57,6 @@ def test_a_leaderless_trial_waits_only_for_a_slowdown_to_be_noticed(fault, ends_
 
 
 @pytest.mark.slow
-def test_under_method_2_a_leaderless_trial_with_a_hung_replica_has_its_full_length() -> None:
-    data = {"sites": SITES, "protocols": ["epaxos"], "seeds": 1, "at": 1.5, "duration": DURATION_S, "settle": 2}
-    [trial] = trials(prepare_failover(data | {"faults": ["deaf-leader"], "workload": {"rate": 30}, "method": 2}))
-    assert run_trial(trial, lambda: False)[0].cost.duration_s == DURATION_S
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "more",
     [

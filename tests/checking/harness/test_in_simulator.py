@@ -173,11 +173,6 @@ def test_former_message_names_are_decoded() -> None:
     assert envelope.decode(MultiPaxos) == RepairQuery(7, (1, 0), 3)
 
 
-def test_former_module_names_resolve() -> None:
-    name = "rules.raft:UnsafeOldTermsCounted"
-    assert find_protocol(f"consensus_bench.attacks.{name}") is find_protocol(f"consensus_bench.checking.attacks.{name}")
-
-
 class AnswersBeforeReplicating(MultiPaxos):
     """Serves every read from its own state machine, and then goes on to write and send."""
 

@@ -9,7 +9,6 @@ from typing import Any
 
 import msgspec
 import pytest
-from consensus_bench.api.former_labels import compact, record_of, state_changes
 from matplotlib.backends.backend_agg import FigureCanvasAgg
 
 from consensus_bench.checking.explorer.chain import draw_chain
@@ -178,36 +177,6 @@ def test_message_labels(fields: dict[str, Any], label: str) -> None:
 def test_a_promise_names_the_reported_value_before_its_ballot() -> None:
     fields = {"ballot": [2, 1], "accepted_ballot": [1, 0], "accepted": {"kind": "put", "key": "x", "value": 2}}
     assert label_of(envelope(1, 1, 0, 1, "Promise", **fields)) == "Promise 2.1 reports x=2 at 1.0"
-
-
-@pytest.mark.parametrize(
-    ("text", "label"),
-    [
-        ("accepted = ((1, 1), swap x=2)", "accepted = (1.1, x=2)"),
-        ("2 forgotten", "log[2] deleted"),
-        ("lost = True", "damage marker"),
-        ("vote = (1, 0)", "term 1, voted for 0"),
-        ("2 = ((4611686018427387904, 0), swap x=1)", "log[2] = (chosen: x=1)"),
-        ("(0, 0) = Commit(instance=(0, 0), command=swap x=1, deps=(-1, 0), seq=0)", "0.0 = (committed x=1 after 1.0)"),
-        ("1 = LogEntry(term=1, command=noop)", "log[1] = (term 1, no-op)"),
-        ("(0, 0) = (2, (1, 1), (1, 1), swap x=1, False, (-1, -1), 0, none, 7)", "0.0 = (accepted x=1, promised 1.1)"),
-        (f"snapshot = {tuple(range(30))}", "snapshot written"),
-    ],
-)
-def test_record_labels(text: str, label: str) -> None:
-    assert record_of(text) == label
-
-
-def test_state_changes_are_listed() -> None:
-    before = "ballot (1, 0); follows 0; 1: accepted noop at (1, 0)"
-    after = "ballot (2, 0); 1: accepted noop at (1, 0); 2: accepted swap x=1 at (2, 0); 3: executed swap x=2"
-    assert state_changes(before, after, terms=True) == ["term 2", "2: accepted x=1 term 2"]
-    assert state_changes("", "ballot (1, 1); 0: accepted swap x=1 at (1, 1)", terms=False) == [
-        "promised 1.1",
-        "accepted x=1 at 1.1",
-    ]
-    assert state_changes(before, before, terms=False) == []
-    assert compact("noop") == "no-op"
 
 
 def lost_in_memory(trace: Trace) -> Trace:

@@ -64,14 +64,6 @@ def test_without_a_surviving_site_all_trials_have_the_workload(protocol):
         (CRASHED_SITE, setup.workload)
     ] * 3
     assert crash_config(setup)["clients"] == 10
-    assert {run.settings.workload.clients for run in crash_runs(setup, keeps_workload=False)[:3]} == {2}
-
-
-def test_a_folder_of_an_earlier_release_gets_its_trials_back(tmp_path):
-    """The player needs them. The downtime is the one that release 0.12.0 stored."""
-    setup = prepare(make_scenario({"version": 11, "protocols": ["epaxos"]}))
-    run = next(run for run in crash_runs(setup, keeps_workload=False) if metric_of(run) == HOT_KEY)
-    assert measured(setup, [run], tmp_path)[0].downtime_ms == pytest.approx(1858.917793, abs=1e-5)
 
 
 def test_queued_clients_do_not_time_out_without_a_fault():

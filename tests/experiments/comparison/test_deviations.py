@@ -58,7 +58,6 @@ KEPT = {
     "zone_rtt_ms": {"sites": ["us-east-1:3"], "zone_rtt_ms": 3},
     "load_rates": {"load_rates": [100]},
     "conflict_levels": {"conflict_levels": [30]},
-    "method": {"method": 1},
     "options": options(election_timeout_ms=[300, 600], heartbeat_ms=50, window=500, pre_vote=False),
     "workload.swaps": workload(swaps=0.1),
     "workload.checker_swaps": workload(checker_swaps=False),

@@ -31,7 +31,7 @@ def test_the_latency_after_a_crash_omits_a_last_attempt_at_the_crashed_replica()
 def test_the_hot_key_waits_in_the_same_queue(rate, is_overloaded):
     scenario = {
         "sites": ["eu-west-1:3"], "protocols": ["raft"], "seeds": 1, "duration": 4,
-        "profile": {"base": "m5-large@2", "execute_us": 7000},
+        "profile": {"receive_us": 12.5, "send_us": 0.5, "execute_us": 7000},
         "workload": {"rate": rate, "conflict": 1}, "load_rates": [], "conflict_levels": [],
     }  # fmt: skip
     setup = prepare(make_scenario(scenario))

@@ -148,7 +148,6 @@ def test_every_table_has_the_values_of_the_formulas(monkeypatch, tmp_path, golde
 
 PLANS = {
     "default": {"protocols": ["raft", "epaxos", SWIFT], "conflict_levels": [0, 50]},
-    "method-1": {"method": 1, "protocols": ["epaxos"], "options": {"*": {"election_timeout_ms": [70_000, 90_000]}}},
     "far": {"sites": ["A", "C", "E"], "leader": "none", "workload": {"conflict": 25, "reads": 0.5, "size": 5000}},
     "slow-machines": {"profile": {"receive_us": 5000, "fsync_ms": 4}, "route": "leader", "client_timeout_ms": 700},
     "witness": {"witnesses": ["C"], "client_sites": ["B", "C"]},

@@ -220,12 +220,6 @@ def test_a_busy_key_needs_30_trials(conflict, stalls, calm, needs_more):
     assert needs_more_stalls([stalled] * stalls + [unhurt] * calm) is needs_more
 
 
-@pytest.mark.parametrize("stalls", [4, 5])
-def test_under_method_2_a_busy_key_also_needs_5_stalls(stalls):
-    stalled, unhurt = (leaderless(ms, workload={"conflict": 10}) for ms in (900, 0))
-    assert needs_more_stalls([stalled] * stalls + [unhurt] * 26, method=2) is (stalls < 5)
-
-
 @pytest.mark.parametrize(
     ("rise_ms", "state", "settle_s", "expected"),
     [(8000, "recovered", 2, False), (10_000, "recovered", 2, True), (9000, "recovered", 2, False),
@@ -242,7 +236,7 @@ def test_a_trial_is_cut_short_if_its_last_two_halves_differ(rise_ms, state, sett
     [
         ({}, 1000, 330),
         ({"at": 9.5}, 750, 330),
-        ({"method": 1, "workload": {}}, 100, (4 / 0.02 + 4 / 0.04 + 4 / 0.08) * 11),
+        ({"workload": {"clients": 4}}, 1000, (4 / 0.02 + 4 / 0.04 + 4 / 0.08) * 11),
     ],
 )
 def test_a_fault_is_spread_over_a_timeout_or_half_of_the_time_that_is_left(changes, spread_ms, weight):

@@ -21,7 +21,6 @@ from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 
 SITES = ["Virginia", "Ohio", "Oregon"]
-RECORDED = {"raft": {"heartbeat_ms": 100.0}}
 CONSUL = {"election_timeout": (5000, 10000), "heartbeat": 500}
 
 
@@ -56,21 +55,12 @@ def test_the_default_duration_follows_the_timeouts(kind: type[Scenario], given: 
     assert Source(scenario.as_data()).settings(kind, {}).duration == seconds
 
 
-@pytest.mark.parametrize(
-    ("header", "seconds"),
-    [
-        ({"version": 6, "defaults": RECORDED}, [20, 84]),
-        ({"version": 5}, [20, 84]),
-        ({"version": 5, "defaults": RECORDED}, [20, 20]),
-    ],
-    ids=["current", "handwritten", "saved"],
-)
-def test_a_study_lengthens_its_trials_unless_an_earlier_release_saved_it(tmp_path: Path, header, seconds) -> None:
+def test_a_study_lengthens_its_trials(tmp_path: Path) -> None:
     vary = {"election_timeout_ms": [[1000, 2000], [5000, 10000]]}
-    data = {**header, "kind": "failover", "protocols": ["raft"], "seeds": 1, "vary": vary}
+    data = {"kind": "failover", "protocols": ["raft"], "seeds": 1, "vary": vary}
     (file := tmp_path / "study.toml").write_text(to_toml(data))
     study = prepare_study(read_toml(file, kind_of=lambda _: StudyOptions))
-    assert [run.work.trial.settings.duration_s for run in study.runs.values()] == seconds
+    assert [run.work.trial.settings.duration_s for run in study.runs.values()] == [20, 84]
 
 
 @pytest.mark.parametrize(("election_s", "client_s"), [(10, 1), (60, 1), (2, 200)])

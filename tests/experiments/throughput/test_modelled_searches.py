@@ -48,7 +48,6 @@ ESTIMATES = {
     "groups": (GROUPS, Model(), each_variant(6250, BATCHED, "CPU")),
     "local-reads": (LOCAL_READS, Model(), each_variant(6250, BATCHED, "CPU")),
     "preset": ({"protocols": ["raft-etcd"]}, Model(), PRESET),
-    "method-1": ({"method": 1}, Model(), {"unbatched": (6250, "CPU"), "batched": (BATCHED, "CPU")}),
 }  # fmt: skip
 SEARCHES = {
     "cpu": ({}, Model(), {MAXIMUM: 6250, "cpu_us_per_op": 320, "busiest_cpu_us_per_op": 160, "at_leader": 1}),

@@ -189,7 +189,7 @@ def test_the_options_limit_the_slowdown_and_the_commands_in_flight(options, slow
         ("configured", {}, 100, 25_000, (0.5, 1.2)), ("configured", {}, 2000, 1e5, (2, 0.5)),
         ("configured", {"profile": {"fsync_ms": 30}}, 100, 1000, (1, 1.5)),  # five rounds of 80 + 4 * 30 ms
         ("unbatched", {}, 100, 2000, (0.5, 0.75)), ("unbatched", {}, 100, 1e4, (0.5, 0.375)),
-        ("unbatched", {}, 420, 1e4, (0.8, 0.462)), ("unbatched", {"method": 1}, 100, 1e4, (0.5, 0.5)),
+        ("unbatched", {}, 420, 1e4, (0.8, 0.462)),
         ("unbatched", FOUR_SITES | {"learners": ["D"]}, 100, 1e4, (0.5, 0.6)),  # three times the p99
     ],
 )  # fmt: skip
