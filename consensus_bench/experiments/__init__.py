@@ -1,12 +1,12 @@
 """The benchmark experiments. Each expands a scenario into runs, executes them and writes the results to a folder.
 
 Each kind has a package: comparison/, throughput/, failover/, elections/, study/ and, for ``plan``, placement/. They
-share config/ (settings), runs/ (execution), metrics/ (statistics) and upgrades/ (the files of earlier releases).
+share config/ (settings), runs/ (execution) and metrics/ (statistics).
 
 How a setting gets its value. api/scenarios.py drives steps 2 to 4:
 
 1. config/fields.py: a field of a ``Config``, such as ``Scenario``, declares the default. A kind may change it.
-2. A scenario file overrides that. upgrades/scenarios.py adds the former defaults if the file has an earlier version.
+2. A scenario file overrides that. ``migrations`` first converts it to the current format.
    config/chosen.py removes what a command once chose by itself, if it must be chosen again.
 3. Flags or keywords override the file, once ``Config.stored`` has given them the same form.
 4. The command chooses what is still open: ``Config.with_implied`` adds values such as the number of trials, and

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -58,3 +59,8 @@ def warn_once(message: str) -> None:
 def note_reading(file: str, message: str) -> None:
     """Log how ``file`` was interpreted. The command line prints each such note once, unless ``--quiet`` is given."""
     logging.getLogger("consensus_bench.tables").info("%s: %s", file, message)
+
+
+def print_note(text: str) -> None:
+    """Print a remark on standard error."""
+    print(f"note: {text}", file=sys.stderr)

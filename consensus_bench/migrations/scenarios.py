@@ -10,6 +10,8 @@ from consensus_bench.migrations.profiles import migrate_profile
 Data: TypeAlias = dict[str, Any]
 
 SCENARIO_VERSION: Final = 15
+OF_CLASS: Final = "preset:"
+"""In ``defaults``, this prefix marks the table of a shipped protocol and its subclasses. No label has a colon."""
 TODAYS_METHOD: Final = "is from an earlier release; its settings are kept, and it is measured by today's method"
 
 _EXACT_TIMES: Final = {"time_resolution": "0", "count_column": "none", "max_gap": "10000days"}
@@ -33,6 +35,19 @@ def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}
     current = in_every_table(data, without_switches)
     is_remeasured = version < 14 or data.get("method", 3) != 3 or any(key in data for key in _SWITCHES[1:])
     return current, is_remeasured
+
+
+def setting_tables(data: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return ``data`` and, in a study, the tables of its varied settings."""
+    tables = [data, data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
+    return [table for table in tables if isinstance(table, Mapping)]
+
+
+def with_topology(data: Mapping[str, Any], default: str, kind: Any = None) -> dict[str, Any]:
+    """Name the ``default`` matrix, unless ``data`` names or varies one. Elections without sites need none."""
+    given = {key for table in setting_tables(data) for key, value in table.items() if value not in (None, [], ())}
+    needs_none = data.get("kind", kind) == "elections" and "sites" not in given
+    return dict(data) if needs_none or "topology" in given else {**data, "topology": default}
 
 
 def in_every_table(data: Mapping[str, Any], step: Callable[[Mapping[str, Any]], Data]) -> Data:

@@ -27,8 +27,8 @@ from consensus_bench.experiments.study import run as study
 from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput import run as throughput
-from consensus_bench.experiments.upgrades.scenarios import VERSION
 from consensus_bench.inputs.notices import kept_warnings
+from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.simulation.profiles import find_profile
 
 ALL = ("compare", "failover", "throughput")
@@ -193,7 +193,7 @@ class Question:
 
 WAYS_IN = {
     "keywords": lambda q: q.call(**q.settings),
-    "file": lambda q: typed(q.command, q.file(version=VERSION)),
+    "file": lambda q: typed(q.command, q.file(version=SCENARIO_VERSION)),
     "saved scenario": lambda q: typed("run", q.saved(q.by_flags)),
     "earlier run and flags": lambda q: typed(q.command, q.saved(typed(q.command, *flags(q.earlier))), *flags(q.added)),
     "recorded command": lambda q: typed(*shlex.split(command_line(q.by_flags, q.command, type(q.by_flags)()))[1:]),
@@ -263,7 +263,7 @@ def test_each_setting_means_the_same_in_a_file_and_after_a_saved_run(command, se
 
 
 def source(folder, **settings):
-    (folder / "file.toml").write_text(to_toml({"version": VERSION, **REGIONS, **settings}))
+    (folder / "file.toml").write_text(to_toml({"version": SCENARIO_VERSION, **REGIONS, **settings}))
     return read_scenario(folder / "file.toml")
 
 

@@ -35,7 +35,7 @@ from consensus_bench.experiments.config.flag_values import settings_of
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.upgrades.scenarios import VERSION
+from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 
 QUICK = [
     "--sites", ",".join(SITES), "--protocols", PRIMARY, "--runs", "1", "--duration", "1", "--warmup", "0.2",
@@ -273,7 +273,9 @@ def test_a_violation_exits_with_1_and_prints_a_replay_command(tmp_path: Path) ->
 def test_a_file_matches_the_flags_and_flags_override_it(tmp_path: Path) -> None:
     invoke(*QUICK, "--out", str(tmp_path / "flags"))
     file = tmp_path / "mine.toml"
-    file.write_text(to_toml({"version": VERSION, **scenario_of(*QUICK, "--name", "mine").identity()}), encoding="utf-8")
+    file.write_text(
+        to_toml({"version": SCENARIO_VERSION, **scenario_of(*QUICK, "--name", "mine").identity()}), encoding="utf-8"
+    )
     runner = CliRunner()
     first = runner.invoke(run_command, [str(file), "--out", str(tmp_path / "file"), "--jobs", "1"])
     assert first.exit_code == 0, first.output

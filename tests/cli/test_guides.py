@@ -14,7 +14,7 @@ from released import invoke
 
 from consensus_bench.cli import group
 from consensus_bench.experiments.runs import runner
-from consensus_bench.experiments.upgrades.scenarios import VERSION
+from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.report import load
 
 ROOT = Path(__file__).parents[2]
@@ -148,4 +148,4 @@ def test_the_pages_and_the_figure_are_written():
 
 
 def test_the_study_file_has_the_current_version():
-    assert tomllib.loads(Path("STUDY.toml").read_text(encoding="utf-8"))["version"] == VERSION
+    assert tomllib.loads(Path("STUDY.toml").read_text(encoding="utf-8"))["version"] == SCENARIO_VERSION

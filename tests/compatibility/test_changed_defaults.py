@@ -15,7 +15,7 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.upgrades.scenarios import VERSION
+from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 
 ROWS = {  # what a row changes, with its former and its current value
     "light load": (lambda setup: has_default_clients(setup.scenario), False, True),
@@ -31,7 +31,7 @@ FORMS = ("saved", "handwritten", "current")
 def scenario_file(row, command, form, folder):
     text = json.loads((HERE / f"{RELEASE[row]}.defaults.json").read_bytes())[row][command]
     if form != "saved":
-        version = VERSION if form == "current" else tomllib.loads(text)["version"]
+        version = SCENARIO_VERSION if form == "current" else tomllib.loads(text)["version"]
         text = to_toml({"version": version, **SETTINGS[RELEASE[row]][row], **DESIGN[command]})
     (folder / "file.toml").write_text(text)
     return folder / "file.toml"

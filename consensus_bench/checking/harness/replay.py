@@ -11,7 +11,7 @@ from consensus_bench.checking.harness.formatting import show
 from consensus_bench.checking.harness.trace import FORMER_NAMES, Envelope, Trace, TraceStep
 from consensus_bench.contract import ConfigError, Options, Replica
 from consensus_bench.contract.registry import make_options
-from consensus_bench.experiments.upgrades.releases import FORMER_DEFAULTS
+from consensus_bench.migrations.traces import FORMER_DEFAULTS
 
 
 class Rerun(msgspec.Struct, frozen=True):

@@ -26,6 +26,7 @@ from consensus_bench.experiments.config.fault_support import (
 )
 from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.measured_disks import PERCENTILES_KEY
+from consensus_bench.experiments.config.option_defaults import ancestors, default_values
 from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS
 from consensus_bench.experiments.config.roles import (
     role_options,
@@ -34,7 +35,6 @@ from consensus_bench.experiments.config.roles import (
 )
 from consensus_bench.experiments.config.scenario import Scenario, type_hints
 from consensus_bench.experiments.config.shared_settings import DEFAULT_PROTOCOLS
-from consensus_bench.experiments.upgrades.releases import default_values, ignored_shared_values, is_needless_lease
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.simulation.faults.nemesis import Nemesis
 from consensus_bench.simulation.groups.layout import GROUP_OPTIONS
@@ -46,6 +46,8 @@ BEST_READS = "best"
 _FASTEST_READS = ("lease", "quorum", "index", "log")
 _ONLY_READS = {"raft-etcd": "index", "raft-hashicorp": "index"}
 """The presets whose system has a single mode of linearizable reads, although the simulator accepts others."""
+_IGNORED_IF_SHARED = {"atlas": {"reads": ("lease", "index", "local")}}
+"""Values that a protocol lacks. If they are set for all protocols, it keeps its default."""
 PREREQUISITES: dict[str, tuple[str, object]] = {
     "clock_drift_bound": ("reads", "lease"),
     "lease_ms": ("reads", "lease"),
@@ -184,7 +186,7 @@ def _check_other_tables(
 def _shared_options(protocol: type[Replica], common: dict[str, Any]) -> dict[str, Any]:
     """Return those of the options for all protocols that apply to ``protocol``."""
     known = protocol.options_type.__struct_fields__
-    ignored = ignored_shared_values(protocol)
+    ignored = next((_IGNORED_IF_SHARED[name] for name, _ in ancestors(protocol) if name in _IGNORED_IF_SHARED), {})
     return {name: value for name, value in common.items() if name in known and value not in ignored.get(name, ())}
 
 
@@ -276,7 +278,7 @@ def idle_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> Iterat
         defaults = default_values(entry.protocol)
         values = defaults | entry.options
         for name, (other, required) in PREREQUISITES.items():
-            is_changed = values.get(name) != defaults.get(name) and not is_needless_lease(name, values)
+            is_changed = values.get(name) != defaults.get(name)
             if is_changed and values.get(other, required) != required:
                 sentence = f"{name} has no effect on {entry.label} unless {other}={as_text(required)}"
                 yield f"{entry.label}.{name}", sentence

@@ -9,9 +9,9 @@ import msgspec
 
 from consensus_bench.contract.registry import has_groups
 from consensus_bench.experiments.config.fields import Condition, Config, Setting, as_text
+from consensus_bench.experiments.config.option_defaults import default_values
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.upgrades.releases import default_values
 from consensus_bench.inputs.notices import Doubt, warn_once
 from consensus_bench.inputs.workloads.sources import parse_workload, source_table
 from consensus_bench.simulation.faults.effects import Diagnosis

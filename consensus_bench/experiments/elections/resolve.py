@@ -16,8 +16,8 @@ from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
 from consensus_bench.experiments.elections.trial import Range, Trial
-from consensus_bench.experiments.upgrades.scenarios import VERSION
 from consensus_bench.inputs.notices import Doubt, table_doubts, warn_once
+from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.matrix import ZONE_RTT_MS
@@ -96,7 +96,9 @@ def scenario_text(prepared: Prepared) -> str:
     if "sites" in data:
         del data["servers"]
     protocols = [data.pop("protocol")]
-    return to_toml({"version": VERSION, "kind": "elections", "protocols": protocols, **data, "options": {"*": options}})
+    return to_toml(
+        {"version": SCENARIO_VERSION, "kind": "elections", "protocols": protocols, **data, "options": {"*": options}}
+    )
 
 
 def _departure(e: Elections, options: dict[str, Any]) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.experiments.config.ignored import not_used_by
 from consensus_bench.experiments.study.grid import NO_SWEEPS, has_local_reads
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.varied_shares import site_of_share
-from consensus_bench.experiments.upgrades.scenarios import print_note
+from consensus_bench.inputs.notices import print_note
 
 
 def ignored_in_study(

@@ -14,7 +14,7 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.tables import ALL
 from consensus_bench.experiments.study.grid import has_local_reads
 from consensus_bench.experiments.study.store import read_results
-from consensus_bench.experiments.upgrades.scenarios import setting_tables
+from consensus_bench.migrations.scenarios import setting_tables
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.simulation.faults.kinds import KINDS, LinkFault
 

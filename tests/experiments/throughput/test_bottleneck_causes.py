@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 from searching import NEARBY, SLOW_CPU, planned, searched
 
+from consensus_bench.experiments.config.option_defaults import versioned
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario
@@ -20,7 +21,6 @@ from consensus_bench.experiments.throughput.causes import cost, explained
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.search import Capacity
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
-from consensus_bench.experiments.upgrades.scenarios import versioned
 from consensus_bench.simulation.fault_free_world import Usage
 
 

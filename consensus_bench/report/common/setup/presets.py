@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from consensus_bench.contract.registry import split_entry
+from consensus_bench.experiments.config.system_presets import imitates_system, options_under_load
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.upgrades.system_presets import imitates_system, options_under_load
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.winners.decision import Reason

@@ -8,6 +8,7 @@ from consensus_bench.contract.registry import GROUPED
 
 _UNDER_LOAD: Final[dict[str, dict[str, Any]]] = {"raft-etcd": {"batch_size": 100}, "raft-hashicorp": {}}
 """The preset matches etcd's benchmarks only with batching, but its latency and messages at light load only without."""
+PRESETS: Final = tuple(_UNDER_LOAD)
 
 
 def imitates_system(protocol: str) -> bool:
