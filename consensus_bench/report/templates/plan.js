@@ -6,7 +6,11 @@
 //   zone_ms   the round-trip time between two zones of a region
 //   demand    {conflict, reads, read_by, route, follower_reads, witnesses_serve, learners_forward}, as in `Demand`
 //   users     {site: weight} of the client sites
-//   choices   [{replicas, roles, leader, protocol, is_today}]: deployments, best first; `is_today` marks the current one
+//   choices   [{replicas, roles, leader, protocol, is_today}]: deployments, the advised one first; `is_today` marks the current one
+//   ranked    for each row of the ranking, its index in `choices`
+//   commands  {led, epaxos}: the user's command without its users and its placement
+//   outage    {s, rtt_ms}: the user's --outage and the round trip that it allows, or null
+//   quote     the quotation mark of the user's shell
 //   coasts    coastlines, as rings of [longitude, latitude]
 //   frame     the corners of the map
 //   plane     {size, positions} of a diagram that replaces the map if no site has coordinates; otherwise null
@@ -16,7 +20,8 @@ const sitesIn = (region) => indexes.filter((i) => regionOf(i) === region);
 const byCode = new Map(data.sites.map((site, i) => [encodeURIComponent(site.code), i]));
 // The selection: {replicas: [site], roles: {site: role}, leader: site, users: {site: weight}, down: [site], protocol}.
 // A site appears in `replicas` once per replica. A role is "witness" or "learner". `protocol` is "led" (leader-based) or "epaxos".
-let state = fromHash() || { users: data.users, down: [], ...structuredClone(data.choices[0]) };
+// EPaxos ignores `leader` and `roles`, which are kept for a switch back. `leader` is null until one is needed.
+let state = fromHash() || { users: { ...data.users }, down: [], ...structuredClone(data.choices[0]) };
 /** The role of the replicas at `site`. EPaxos has only full voters. */
 const roleOf = (site, choice = state) => (choice.protocol === "led" && choice.roles[site]) || "full";
 const withRole = (sites, roles, choice = state) => sites.filter((site) => roles.includes(roleOf(site, choice)));
@@ -84,6 +89,7 @@ function evaluate(down, choice = state) {
 // --- the page ------------------------------------------------------------------------------------------------------
 
 const name = (i) => data.sites[i].place;
+const fullName = (i) => `${name(i)} (${data.sites[i].code})`;
 const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : "no majority");
 const kinds = data.demand.reads > 0 && data.demand.reads < 1 ? ["read", "write"] : [];
 const isPlaced = (i) => data.sites[i].longitude !== null;
@@ -93,8 +99,10 @@ const map = d3.select("#map").classed("world", !data.plane);
 const projection = d3.geoEquirectangular();
 const point = (i) => [data.sites[i].longitude, data.sites[i].latitude];
 const STEP = 13; // the distance between the markers of one region
+const MAX_MISS = 20; // the farthest that a click may be from a marker
 let width, height, positions;
 const position = (i) => positions[i];
+const inView = (i) => position(i).every((at, axis) => at >= 0 && at <= [width, height][axis]);
 // D3 fills the area to the right of a ring. A ring that covers over half the globe is wound the wrong way, so reverse it.
 const land = (data.plane ? [] : data.coasts).map((ring) => ({ type: "Polygon", coordinates: [ring] }))
   .map((polygon) => (d3.geoArea(polygon) > 2 * Math.PI ? (polygon.coordinates[0].reverse(), polygon) : polygon));
@@ -103,13 +111,13 @@ const routes = map.append("g");
 const dots = map.append("g").selectAll("g").data(indexes).join("g")
   .attr("role", "button").attr("tabindex", 0).attr("data-site", (i) => data.sites[i].code)
   .attr("transform", "translate(0,0)")
-  .on("click", (_, i) => click(i))
   .on("keydown", (event, i) => { if (event.key === "Enter" || event.key === " ") { event.preventDefault(); click(i); } });
 dots.append("circle").attr("class", "touch").attr("r", 13);
 dots.append("g").attr("class", "markers");
 dots.append("rect").attr("class", "users").attr("y", -11).attr("height", 22).attr("rx", 11);
 dots.append("text");
-dots.append("title").text((i) => `${name(i)} (${data.sites[i].code})`);
+dots.attr("aria-label", fullName);
+const tooltip = map.append("title");
 
 const count = (i) => state.replicas.filter((r) => r === i).length;
 /** Half the width of a site's row of markers. */
@@ -164,9 +172,8 @@ function drawMap(leader, serving) {
   const named = indexes.filter((i) => !isPlaced(i) || count(i) || i in state.users);
   place(named);
   map.attr("viewBox", `0 0 ${width} ${height}`);
-  const inView = (i) => position(i).every((at, axis) => at >= 0 && at <= [width, height][axis]);
   dots.attr("transform", (i) => `translate(${position(i)})`).attr("display", (i) => (inView(i) ? null : "none"))
-    .attr("class", (i) => ["site", i in state.users && "has-users", state.down.includes(i) && "down"].filter(Boolean).join(" "));
+    .classed("site", true).classed("has-users", (i) => i in state.users).classed("down", (i) => state.down.includes(i));
   dots.select(".touch").attr("r", (i) => reach(i) + 5);
   dots.select(".users").attr("x", (i) => -reach(i) - 3).attr("width", (i) => 2 * reach(i) + 6);
   dots.select(".markers").selectAll("path")
@@ -174,7 +181,7 @@ function drawMap(leader, serving) {
     .attr("class", (role) => `dot ${role}`).attr("d", (role) => SHAPES[role])
     .attr("transform", (_, k, row) => `translate(${STEP * (k - (row.length - 1) / 2)},0)`);
   const focused = document.activeElement;
-  dots.filter((i) => named.includes(i)).raise(); // above the unused regions, so that they get the clicks
+  dots.filter((i) => named.includes(i)).raise(); // above the unused regions
   focused.focus({ preventScroll: true });
   label(named.filter(inView));
   const contacts = Object.keys(state.users).map(Number).filter(() => serving.length).map((u) => [u, contact(serving, u, leader ?? null)]);
@@ -183,6 +190,24 @@ function drawMap(leader, serving) {
     return `M${x1},${y1}Q${(x1 + x2) / 2},${(y1 + y2) / 2 - Math.min(30, Math.abs(x2 - x1) / 4)} ${x2},${y2}`;
   });
 }
+
+/** The site whose marker is nearest to the pointer, or undefined if none is near. */
+function siteAt(event) {
+  const [x, y] = d3.pointer(event, map.node());
+  const distance = (i) => Math.hypot(Math.max(Math.abs(x - position(i)[0]) - (reach(i) - 8), 0), y - position(i)[1]);
+  return d3.least(indexes.filter((i) => inView(i) && distance(i) <= MAX_MISS), distance);
+}
+
+function pointAt(site) {
+  dots.classed("near", (i) => i === site);
+  tooltip.text(site === undefined ? "" : fullName(site));
+}
+
+map.on("pointermove", (event) => pointAt(siteAt(event))).on("pointerleave", () => pointAt(undefined));
+map.on("click", (event) => {
+  const site = event.target.matches(".site") ? d3.select(event.target).datum() : siteAt(event); // a screen reader names it
+  if (site !== undefined) click(site);
+});
 
 function click(i) {
   const toggled = (list) => (list.includes(i) ? list.filter((each) => each !== i) : [...list, i]);
@@ -203,13 +228,34 @@ function click(i) {
   else if (act === "down") state.down = [...state.down, ...sitesIn(regionOf(i))];
   if (act === "users" && i in state.users && Object.keys(state.users).length > 1) delete state.users[i];
   else if (act === "users") state.users[i] = state.users[i] || 1;
-  if (!withRole(state.replicas, ["full"]).includes(state.leader)) state.leader = bestLeader();
+  if (!count(state.leader)) state.leader = null;
   show();
 }
 
 const bestLeader = () => evaluate([], { ...state, leader: null }).leader ?? state.replicas[0];
 
+function select(choice, users) {
+  state = { ...structuredClone(choice), users: { ...users }, down: [] };
+  refit();
+}
+
+function typeShare(input, site) {
+  const isValid = input.valueAsNumber > 0;
+  input.setCustomValidity(isValid ? "" : "A share must be above 0.");
+  d3.select("#bad-share").property("hidden", isValid)
+    .text(`A share must be a number above 0. ${name(site)} still counts with ${state.users[site]}.`);
+  if (!isValid) return;
+  state.users[site] = input.valueAsNumber;
+  show();
+}
+
+function leaveShare(input, site) {
+  input.value = state.users[site];
+  typeShare(input, site);
+}
+
 function show() {
+  if (state.protocol === "led" && !withRole(state.replicas, ["full"]).includes(state.leader)) state.leader = bestLeader();
   const now = evaluate(state.down);
   const up = state.replicas.filter((r) => !state.down.includes(r));
   const [votersUp, voters] = [up, state.replicas].map((sites) => withRole(sites, VOTING).length);
@@ -227,12 +273,13 @@ function show() {
     row.append("td").text(([site]) => name(site));
     row.append("td").attr("class", "n").append("input").attr("type", "number").attr("min", 0).attr("step", "any")
       .attr("aria-label", ([site]) => `share of ${name(site)}`)
-      .on("input", (event, [site]) => { if (event.target.value > 0) { state.users[site] = Number(event.target.value); show(); } });
+      .on("input", (event, [site]) => typeShare(event.target, site))
+      .on("blur", (event, [site]) => event.target.validity.valid || leaveShare(event.target, site));
     for (const kind of ["latency", ...kinds]) row.append("td").attr("class", `n ${kind}`);
     row.append("td").attr("class", "bar").append("div");
     return row;
   });
-  rows.select("input").property("value", ([site]) => state.users[site]);
+  rows.select("input:not(:focus)").property("value", ([site]) => state.users[site]);
   rows.select(".latency").text(([, each]) => ms(each.mean));
   for (const kind of kinds) rows.select(`.${kind}`).text(([, each]) => ms(each[kind]));
   rows.select(".bar div").style("width", ([, { mean }]) => `${Number.isFinite(mean) && longest > 0 ? (100 * mean) / longest : 0}%`);
@@ -244,18 +291,95 @@ function show() {
     .attr("class", (_, column) => (column ? "n" : null)).text((text) => text);
   const choiceRows = d3.select("#choices tbody").selectAll("tr").data(data.choices).join((enter) => {
     const row = enter.append("tr");
-    row.append("td").append("button").on("click", (_, choice) => { state = { ...state, ...structuredClone(choice), down: [] }; fit(); show(); });
+    row.append("td").append("button").on("click", (_, choice) => select(choice, state.users));
     for (const kind of ["n", "n", "n"]) row.append("td").attr("class", kind);
     return row;
   });
-  const members = (choice) => `${choice.replicas.map((r) => r + roleOf(r, choice)).sort()}`;
-  const same = (a, b) => a.protocol === b.protocol && members(a) === members(b) && (a.protocol === "epaxos" || a.leader === b.leader);
   choiceRows.attr("aria-current", (choice) => (same(choice, state) ? "true" : null));
   choiceRows.select("button").text(describe);
   choiceRows.selectAll("td.n").data((choice) => { const each = evaluate([], choice); return [each.mean, each.worst[1], afterLoss(choice)]; }).text(ms);
 
   for (const input of document.querySelectorAll("#protocol input")) input.checked = input.value === state.protocol;
+  showView();
   history.replaceState(null, "", toHash());
+}
+
+const members = (choice) => `${choice.replicas.map((r) => r + roleOf(r, choice)).sort()}`;
+const same = (a, b) => a.protocol === b.protocol && members(a) === members(b) && (a.protocol === "epaxos" || a.leader === b.leader);
+
+// --- the advice, settings and figures of the selection -------------------------------------------------------------
+
+const slots = ["#answer", "#opening", "#figures"].map((selector) => document.querySelector(selector));
+/** For each of `data.choices`, the nodes of each slot. The page arrives with those of the first. */
+const views = [slots, ...[...document.querySelectorAll("template")].map((each) => [...each.content.children])]
+  .map((parts) => parts.map((part) => [...part.childNodes]));
+let shownView = views[0];
+
+const rankingRows = d3.selectAll("#ranking tbody tr").datum((_, k) => data.ranked[Math.floor(k / 2)]) // a name, then its figures
+  .attr("data-choice", (number) => number).on("click", (_, number) => select(data.choices[number], data.users));
+rankingRows.select("th").each(function () {
+  const text = this.textContent;
+  d3.select(this).text("").append("button").text(text);
+});
+
+/** Shows what `plan` computed for exactly this placement and these users, and nothing that it computed for others. */
+function showView() {
+  const hasGivenUsers = JSON.stringify(state.users) === JSON.stringify(data.users);
+  const number = hasGivenUsers ? data.choices.findIndex((choice) => same(choice, state)) : -1;
+  const view = views[number] ?? editedView(hasGivenUsers);
+  if (view !== shownView) {
+    slots[0].style.minHeight = `${slots[0].offsetHeight}px`; // a shorter text would move the map from under the pointer
+    slots.forEach((slot, k) => slot.replaceChildren(...view[k]));
+    shownView = view;
+  }
+  rankingRows.attr("aria-current", (each) => (hasGivenUsers && same(data.choices[each], state) ? "true" : null));
+  d3.select("#other-users").property("hidden", hasGivenUsers);
+
+  const canPlan = withRole(state.replicas, VOTING).length >= 3;
+  const purpose = number < 0 ? "To compute this placement and simulate it:" : "To simulate this placement in full:";
+  d3.select("#command").property("hidden", number === 0);
+  d3.select("#command .result").text(canPlan ? purpose : "plan needs at least three voters.");
+  d3.select("#command pre").property("hidden", !canPlan).node()
+    .replaceChildren(...command().split(/( )/).map((word) => (word === " " ? word : d3.create("span").text(word).node())));
+}
+
+function editedView(hasGivenUsers) {
+  const headline = d3.create("p").attr("class", "result")
+    .text(`Edited: ${describe({ ...state, is_today: false })}${hasGivenUsers ? "" : ", with other users"}.`);
+  const text = d3.create("p").text("The map gives its network latency. Its settings and simulations need another run of plan.");
+  return [[headline.node(), text.node()], [], []];
+}
+
+/** Quotes a word as consensus_bench/contract/shell.py does. */
+function quoted(word) {
+  if (data.quote === "'") return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'"'"'`)}'`;
+  return /^[\w+=:./-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`;
+}
+
+/** The command that plans the selection. It has a folder of its own, so that it leaves this page as it is. */
+function command() {
+  const codes = (sites) => sites.map((i) => data.sites[i].code).join(",");
+  const [full, witnesses, learners] = ["full", "witness", "learner"].map((role) => withRole(state.replicas, [role]));
+  const voters = [...full, ...witnesses];
+  const isLed = state.protocol === "led";
+  const shareSite = full.some((i) => count(i) > 1);
+  const inOneRegion = d3.max(full, (i) => full.filter((other) => regionOf(other) === regionOf(i)).length);
+  const farthest = d3.max(d3.cross(voters, voters, roundTrip));
+  const flags = {
+    users: Object.entries(state.users).map(([i, share]) => `${data.sites[i].code}=${share}`).join(","),
+    candidates: codes([...new Set(full)]),
+    replicas: voters.length,
+    "per-region": inOneRegion > 1 && inOneRegion,
+    today: shareSite && full.length === state.replicas.length && codes(full), // --candidates cannot fix each site's count
+    leader: isLed && codes([state.leader]),
+    witnesses: codes(witnesses),
+    learners: codes(learners),
+    protocols: !isLed && "epaxos",
+    outage: data.outage && farthest <= data.outage.rtt_ms && data.outage.s,
+    out: "results/runs/plan-selected",
+  };
+  const words = Object.entries(flags).filter(([, value]) => value).map(([flag, value]) => `--${flag} ${quoted(String(value))}`);
+  return [data.commands[state.protocol], ...words].join(" ").trim();
 }
 
 /** Describes a deployment, as in "Frankfurt (leader), London ×2, Zurich (witness)". */
@@ -300,7 +424,7 @@ function toHash() {
   const users = Object.entries(state.users).map(([i, share]) => `${code(i)}:${share}`);
   const roles = ["witness", "learner"].map((role) => [role, indexes.filter((i) => state.roles[i] === role)])
     .map(([role, sites]) => (sites.length ? `&${role}=${sites.map(code)}` : "")).join("");
-  return `#replicas=${state.replicas.map(code)}${roles}&leader=${code(state.leader)}&users=${users}&down=${state.down.map(code)}&protocol=${state.protocol}`;
+  return `#replicas=${state.replicas.map(code)}${roles}&leader=${state.leader === null ? "" : code(state.leader)}&users=${users}&down=${state.down.map(code)}&protocol=${state.protocol}`;
 }
 
 function fromHash() {
@@ -312,15 +436,19 @@ function fromHash() {
   if (!replicas.length || !pairs.length) return null;
   const [leader] = sites("leader");
   const roles = Object.fromEntries(["witness", "learner"].flatMap((role) => sites(role).map((i) => [i, role])));
-  return { replicas, roles, leader: replicas.includes(leader) ? leader : replicas[0], users: Object.fromEntries(pairs),
+  return { replicas, roles, leader: replicas.includes(leader) ? leader : null, users: Object.fromEntries(pairs),
     down: sites("down"), protocol: given.get("protocol") === "epaxos" ? "epaxos" : "led" };
 }
 
-for (const input of document.querySelectorAll("#protocol input")) input.onchange = () => { state.protocol = input.value; state.leader = bestLeader(); show(); };
-const refit = () => { fit(); show(); };
+for (const input of document.querySelectorAll("#protocol input")) input.onchange = () => { state.protocol = input.value; show(); };
+function refit() {
+  fit();
+  show();
+}
+
 for (const input of document.querySelectorAll("#view input")) input.onchange = refit;
 // On a phone, distant users would shrink the replicas to one spot.
 if (!data.plane && matchMedia("(max-width: 40rem)").matches) document.querySelector("#view [value=replicas]").checked = true;
-window.onresize = refit;
+window.onresize = () => { slots[0].style.minHeight = ""; refit(); };
 window.onhashchange = () => { state = fromHash() || state; refit(); };
 refit();
