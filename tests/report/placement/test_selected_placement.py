@@ -5,15 +5,14 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from contextlib import redirect_stdout
-from io import StringIO
 
 import pytest
 from blank_figures import skip_rendering
 from browser import BROWSER
+from click.testing import CliRunner
 
 import consensus_bench
-from consensus_bench.cli import main
+from consensus_bench.cli import group
 from tools.live_browser import opened_tab
 
 USERS = {"Virginia": 5, "Frankfurt": 3, "Tokyo": 1}
@@ -79,9 +78,9 @@ def run_command(tab, monkeypatch, folder):
     monkeypatch.chdir(folder)
     skip_rendering(monkeypatch)
     _, *arguments = shlex.split(tab.text("#command pre"))
-    with redirect_stdout(StringIO()) as output:
-        assert main([*arguments, "--jobs", "1"]) == 0
-    return output.getvalue(), consensus_bench.load(arguments[-1]).manifest["advised"]
+    result = CliRunner().invoke(group, [*arguments, "--jobs", "1"], catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    return result.output, consensus_bench.load(arguments[-1]).manifest["advised"]
 
 
 @both_widths
