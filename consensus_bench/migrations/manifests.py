@@ -1,30 +1,137 @@
-"""Converts a stored manifest."""
+"""Converts a stored ``manifest.json``, and the ``plan.json`` that stands for it in a plan's folder.
+
+Format 1 covers every release up to 0.17.0, so its steps go by the version of the code that wrote the manifest.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
-from consensus_bench.migrations.scenarios import Data, in_every_table, with_dropping_links, without_switches
+from consensus_bench.migrations.defaults import FIRST_RELEASE, SECOND_RELEASE, former_options
+from consensus_bench.migrations.scenarios import (
+    Data,
+    in_every_table,
+    with_dropping_links,
+    with_topology,
+    without_switches,
+)
+
+MANIFEST_FORMAT: Final = 2
+
+_SCENARIO_FORMATS: Final = {2: 2, 3: 4, 4: 5, 5: 5, 6: 6, 7: 7, 8: 8, 9: 8, 10: 9, 11: 10, 12: 11, 13: 12, 14: 13}
+"""The format of the scenarios of release 0.N.0, by N. The later ones have ``_LAST_SCENARIO_FORMAT``."""
+_LAST_SCENARIO_FORMAT: Final = 14
+_FORMER_DEFINITIONS: Final = (
+    # The release that changed a definition, its subject, and the tag of the definition before that.
+    ((0, 8), "downtime", "first"),
+    ((0, 9), "downtime", "second"),
+    ((0, 10), "latency_target", "first"),
+    ((0, 13), "client_start", "together"),
+    ((0, 13), "probe_requests", "none"),
+    ((0, 13), "crash_trials", "light load"),
+    ((0, 14), "rates", "equal"),
+)
 
 
 def migrate_manifest(stored: Mapping[str, Any]) -> Data:
-    """Write out what a manifest implied about its run."""
-    scenario = stored.get("scenario")
-    kind = stored.get("kind", "compare")
-    if not isinstance(scenario, Mapping) or kind in ("soak", "reproduce"):
+    """Write out what a manifest implied about its run. A malformed part is left for the reader to reject.
+
+    ``definitions`` tags each subject that the run measured otherwise than today. ``former_options`` has the values of
+    the options that did not exist yet, or had another default, by shipped protocol.
+    """
+    if stored.get("format") != 1:
         return dict(stored)
 
-    varied = {key for table in (scenario.get("vary", {}), *scenario.get("points", ())) for key in table}
-    has_clients = "elections" not in (kind, scenario.get("kind"))
-    implied = {"route": "direct"} if has_clients else {}
-    if (has_clients or scenario.get("sites") or "sites" in varied) and "topology" not in varied:
-        implied["topology"] = "aws-2025"
-    if "format" in stored and (not isinstance(stored.get("code"), Mapping) or _is_first_release(stored)):
+    manifest = _with_declarations({**stored, "format": MANIFEST_FORMAT, "code": _code(stored)})
+    scenario = stored.get("scenario")
+    if not isinstance(scenario, Mapping) or stored.get("kind") in ("soak", "reproduce"):
+        return manifest
+
+    manifest["scenario"] = _scenario(scenario, stored)
+    manifest["definitions"] = _definitions(scenario, stored)
+    manifest["former_options"] = former_options(_scenario_format(stored))
+    if isinstance(setup := stored.get("setup"), Mapping):  # the resolved settings of a study
+        manifest["setup"] = _with_declarations({**setup, "definitions": manifest["definitions"]})
+    return manifest
+
+
+def migrate_plan(stored: Mapping[str, Any]) -> Data:
+    """Name the advised deployment, which releases up to 0.12.0 did not store. All verdicts on limits were its own."""
+    if "advised" in stored and stored["advised"] is not None:
+        return dict(stored)
+    first = min(stored["plans"], key=lambda row: row["leader"] is None)
+    same_place = [
+        row for row in stored["plans"] if (row["replicas"], row["leader"]) == (first["replicas"], first["leader"])
+    ]
+    advised = min(same_place, key=lambda row: (row["protocol"] == "multi-paxos", row["protocol"]))
+    return {**stored, "advised": {**advised, "limits": stored.get("limits", [])}}
+
+
+def _table(value: Any) -> Mapping[str, Any]:
+    return value if isinstance(value, Mapping) else {}
+
+
+def _code(stored: Mapping[str, Any]) -> Any:
+    """The first release's ``elections`` recorded only the hash, and its other commands no version."""
+    code = stored.get("code", {})
+    if isinstance(code, str):
+        code = {"sha256": code}
+    return {"version": "0.1.0", **code} if isinstance(code, Mapping) else code
+
+
+def _release(stored: Mapping[str, Any]) -> tuple[int, ...]:
+    version = str(_table(_code(stored)).get("version"))
+    return tuple(map(int, re.findall(r"\d{1,9}", version)[:2]))
+
+
+def _is_first_release(stored: Mapping[str, Any]) -> bool:
+    """The first two releases share a version. The second added studies and ``zone_rtt_ms``."""
+    if isinstance(stored.get("code"), str):
+        return True
+    is_early = _release(stored) == (0, 1)
+    return is_early and stored.get("kind") not in ("study", "elections") and "zone_rtt_ms" not in stored["scenario"]
+
+
+def _scenario_format(stored: Mapping[str, Any]) -> int:
+    if _release(stored) <= (0, 1):
+        return FIRST_RELEASE if _is_first_release(stored) else SECOND_RELEASE
+    return _SCENARIO_FORMATS.get(_release(stored)[-1], _LAST_SCENARIO_FORMAT)
+
+
+def _scenario(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> Data:
+    if _is_first_release(stored):
         scenario = with_dropping_links(scenario)
-    return {**stored, "scenario": implied | in_every_table(scenario, without_switches)}
+    found = with_topology(in_every_table(scenario, without_switches), "aws-2025", stored.get("kind"))
+    has_clients = "elections" not in (stored.get("kind"), scenario.get("kind"))
+    return {"route": "direct", **found} if has_clients else found
 
 
-def _is_first_release(manifest: Mapping[str, Any]) -> bool:
-    is_early = manifest["code"].get("version", "0.1.0") == "0.1.0"
-    return is_early and manifest.get("kind") != "study" and "zone_rtt_ms" not in manifest["scenario"]
+def _definitions(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, str]:
+    found: dict[str, str] = {}
+    for changed_in, subject, tag in _FORMER_DEFINITIONS:
+        if _release(stored) < changed_in:
+            found.setdefault(subject, tag)
+    if _is_first_release(stored):
+        found |= {"recovery": "first", "lossy_link": "dropping"}
+
+    resolved = {**scenario, **_table(_table(stored.get("setup")).get("scenario"))}
+    method = resolved.get("method", 3 if "route" in resolved else 1)  # 0.3.0 added the route and the second method
+    if method == 1:
+        found["batching"] = "first"
+    if method in (1, 2):
+        found["default_clients"] = "even if saturating"
+    return found
+
+
+def _with_declarations(manifest: Data) -> Data:
+    """Add the facts that only a text or an option gave away."""
+    topology = manifest.get("topology")
+    if isinstance(topology, Mapping) and "has_assumptions" not in topology:
+        manifest["topology"] = {**topology, "has_assumptions": "(assumed)" in str(topology.get("reading"))}
+
+    options = _table(manifest.get("options"))
+    if options and "leaderless" not in manifest and "combinations" not in manifest:  # only EPaxos had ``toq``
+        manifest["leaderless"] = [label for label, own in options.items() if "toq" in _table(own)]
+    return manifest

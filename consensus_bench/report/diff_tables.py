@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import math
-import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -28,13 +27,13 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.saved_settings import setups_in
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.load import ComparisonFolder, load, read_table
 from consensus_bench.report.readers import kind_of
-from consensus_bench.report.study.former_trials import study_results
 from consensus_bench.simulation.clients import START_WITHIN_NS
 
 OF_KIND: Final[dict[str, dict[str, Metric]]] = {
@@ -47,18 +46,10 @@ OF_KIND: Final[dict[str, dict[str, Metric]]] = {
 METRICS: Final = {name: each for table in (*OF_KIND.values(), BY_PROTOCOL.metrics) for name, each in table.items()}
 
 _WEIGHTED: Final = (*SCORECARD_LATENCIES, *variants(SCORECARD_LATENCIES))
-_BY_METHOD: Final = ("max_throughput_batched_ops",)
-"""The scorecard's other columns that the two versions of the method define differently (docs/compatibility.md)."""
 _DOWNTIMES_BY_KIND: Final = {
     "failover": ("downtime_ms", "other_sites_ms", "key_stall_ms", "elect_ms"),
     "compare": tuple(name for name in DOWNTIMES if name not in (*WAITS, *UNDER_WORKLOAD)),
 }
-_CORRECTED_IN: Final[dict[tuple[int, ...], Mapping[str, Sequence[str]]]] = {
-    (0, 8, 0): _DOWNTIMES_BY_KIND,
-    (0, 9, 0): _DOWNTIMES_BY_KIND,
-    (0, 10, 0): {"slo": ("max_throughput_ops", "cpu_us_per_op")},
-}
-"""The columns that a release measures differently under their old names, by kind of run. "slo" is a search with one."""
 _OF_MAIN_RUNS: Final = {*OF_KIND["compare"], *_WEIGHTED, "execute_mean_ms", *variants(["execute_mean_ms"])}
 _OF_REQUESTS: Final = OF_KIND["failover"].keys() - {"leader_changes", "last_leader_ms"}
 """The columns of a failover trial that depend on when its requests come."""
@@ -73,7 +64,7 @@ class Compared(NamedTuple):
     by_site: Frame | None
     """In a comparison, the same for each client site, which is the last level of the index."""
     definitions: dict[str, str]
-    """The definition of each column that has had several. A new definition now gets a new name instead."""
+    """How each of the scorecard's latencies weights the sites."""
 
 
 def read_compared(folder: Path) -> Compared:
@@ -86,7 +77,7 @@ def read_compared(folder: Path) -> Compared:
     columns = list(map(str, frame))
     kind = "elections"
     keys = columns[: columns.index("protocol") + 1]
-    definitions = {}
+    definitions: dict[str, str] = {}
     if "metric" in frame:
         kind = "compare"
         frame = frame[(frame["metric"] == "execute") & (frame["seed"].astype(str) != "ALL")]
@@ -95,10 +86,6 @@ def read_compared(folder: Path) -> Compared:
     elif "fault" in frame:
         kind = "failover"
         keys = list(dict.fromkeys([*keys, "fault"]))
-        if "recovered90_ms" in frame and not frame["recovered90_ms"].equals(frame["recovered_ms"]):
-            definitions["recovered_ms"] = "that of the first release"
-    if "profile" in keys:
-        frame = frame.assign(profile=_without_versions(frame["profile"].tolist()))
     metrics = {name: metric for name, metric in OF_KIND[kind].items() if name in frame}
     frame = frame.fillna({name: math.inf for name, metric in metrics.items() if metric.empty_is_unbounded})
     worst = {name: "max" if metric.better == "lower" else "min" for name, metric in metrics.items()}
@@ -107,7 +94,7 @@ def read_compared(folder: Path) -> Compared:
     reported = list[Series]()
     if kind == "compare":
         by_site = frame[frame["site"] != "ALL"].set_index([*keys, "seed", "site"])[list(metrics)]
-        shares = Manifest.of(read_manifest(folder) or {}).shares
+        shares = _recorded(folder).shares
         reported += _weighted(frame, [*keys, "seed"], shares or {}, has_percentiles=command == "study")
         frame = frame[frame["site"] == "ALL"]
     table = frame.groupby([*keys, "seed"], sort=False, observed=True).agg(worst)
@@ -121,24 +108,48 @@ def read_compared(folder: Path) -> Compared:
 
 def release_of(folder: Path) -> str:
     """Return the version that wrote ``folder``."""
-    return Manifest.of(read_manifest(folder) or {}).code.version
+    return _recorded(folder).code.version
 
 
-def corrected_between(before: Path, after: Path, kind: str) -> set[str]:
-    """Return the columns that only one of two folders has in their corrected form."""
-    older, newer = sorted((before, after), key=_version)
-    kind = "slo" if _has_target(older) else kind
-    passed = [columns for release, columns in _CORRECTED_IN.items() if _version(older) < release <= _version(newer)]
-    corrected = {name for columns in passed for name in columns.get(kind, ())}
-    if _version(older) < (0, 13, 0) <= _version(newer):
-        corrected |= _corrected_under_load(newer)
-    if _version(older) < (0, 14, 0) <= _version(newer):
-        corrected |= _corrected_by_shares(newer)
-    return corrected
+def _recorded(folder: Path) -> Manifest:
+    return Manifest.of(read_manifest(folder) or {})
 
 
-def _corrected_by_shares(folder: Path) -> set[str]:
-    """Return the columns of ``folder`` whose load follows the shares. Before release 0.14.0, it was divided equally."""
+def defined_differently(before: Path, after: Path, kind: str) -> set[str]:
+    """Return the columns that depend on a subject whose definition has another tag in each folder."""
+    old = _recorded(before).definitions
+    new = _recorded(after).definitions
+    columns: set[str] = set()
+    for subject in old | new:
+        if old.get(subject) != new.get(subject):
+            columns |= _affected_columns(subject, after if subject in old else before, kind)
+    return columns
+
+
+def _affected_columns(subject: str, folder: Path, kind: str) -> set[str]:
+    """Return the columns that the definition of ``subject`` affects in ``folder``, which has today's if either does."""
+    match subject:
+        case "downtime":
+            return {*_DOWNTIMES_BY_KIND.get(kind, ())}
+        case "recovery":
+            return {"recovered_ms"}
+        case "batching":
+            return {MAXIMA[1]}
+        case "latency_target" if _has_target(folder):
+            return {*OF_KIND["throughput"]}
+        case "client_start" if _longest_think_ms(folder) > START_WITHIN_NS / NS_PER_MS:
+            return {*_OF_MAIN_RUNS, *_OF_REQUESTS}
+        case "probe_requests" if _READERS[kind_of(folder)](folder).filter(["probe_ops"]).any(axis=None):
+            return _OF_REQUESTS
+        case "crash_trials":
+            return _affected_downtimes(_recorded(folder))
+        case "rates":
+            return _affected_by_shares(folder)
+    return set()
+
+
+def _affected_by_shares(folder: Path) -> set[str]:
+    """Return the columns of ``folder`` whose load follows the shares, instead of being divided equally."""
     uneven = [setup for setup in setups_in(folder) if "loads" in setup]
     if any(setup["divides_rate"] for setup in uneven):
         return {*read_compared(folder).table.columns}
@@ -147,33 +158,25 @@ def _corrected_by_shares(folder: Path) -> set[str]:
     return {*OF_KIND["throughput"], *estimates} if uneven else set()
 
 
-def _corrected_under_load(folder: Path) -> set[str]:
-    """Return the columns that release 0.13.0 corrected for the load of ``folder``. Other loads keep their values."""
-    manifest = Manifest.of(read_manifest(folder) or {})
-    rows = _READERS[kind_of(folder)](folder)
-    workload = manifest.settings.get("workload")
-    think_ms = [workload.get("think_ms", 0)] if isinstance(workload, Mapping) else []
-    think_ms += [*rows.filter(regex="think_ms$").max()]
-
-    corrected: set[str] = set()
-    if max(think_ms, default=0) > START_WITHIN_NS / NS_PER_MS:  # the clients ran in lockstep
-        corrected |= {*_OF_MAIN_RUNS, *_OF_REQUESTS}
-    if rows.filter(["probe_ops"]).any(axis=None):
-        corrected |= _OF_REQUESTS
+def _affected_downtimes(manifest: Manifest) -> set[str]:
+    """Return the downtimes that crash trials with a light load measure otherwise."""
     if manifest.crash and manifest.crash.keeps_workload and not manifest.crash.probe_trials:  # no site survives
-        corrected |= {*DOWNTIMES}
-    elif manifest.crash and manifest.leaderless:  # a crash could miss the write that it was to interrupt
-        corrected |= {RECOVERIES[2], WAITS[1]}
-    return corrected
+        return {*DOWNTIMES}
+    if manifest.crash and manifest.leaderless:  # a crash can miss the write that it is to interrupt
+        return {RECOVERIES[2], WAITS[1]}
+    return set()
 
 
-def _version(folder: Path) -> tuple[int, ...]:
-    return Manifest.of(read_manifest(folder) or {}).release
+def _longest_think_ms(folder: Path) -> float:
+    workload = _recorded(folder).settings.get("workload")
+    think_ms = [workload.get("think_ms", 0)] if isinstance(workload, Mapping) else []
+    think_ms += [*_READERS[kind_of(folder)](folder).filter(regex="think_ms$").max()]
+    return float(max(think_ms, default=0))
 
 
 def _has_target(folder: Path) -> bool:
     """A study may vary its latency target."""
-    settings = Manifest.of(read_manifest(folder) or {}).settings
+    settings = _recorded(folder).settings
     tables = [settings, settings.get("vary", {}), *settings.get("points", ())]
     return any(value for table in tables for key, value in table.items() if key.partition(".")[0] == "slo")
 
@@ -194,7 +197,7 @@ def _weighted(rows: Frame, by: list[str], shares: dict[str, float], *, has_perce
 
 def _elections(folder: Path) -> Frame:
     frame = ElectionTimes(folder).results.rename(columns={"trial": "seed"})
-    frame.insert(0, "protocol", Manifest.of(read_manifest(folder) or {}).scenario.protocol)
+    frame.insert(0, "protocol", _recorded(folder).scenario.protocol)
     return frame
 
 
@@ -211,17 +214,9 @@ _READERS: Final[dict[str, Callable[[Path], Frame]]] = {
     "throughput": lambda folder: read_table(folder / "capacity.csv", ()),
     "failover": _failover,
     "elections": _elections,
-    "study": study_results,
+    "study": read_results,
 }
 """Reads the table with a row per seed, for each command whose runs can be compared."""
-
-
-def _without_versions(profiles: list[str]) -> list[str]:
-    """Rename ``NAME@2``, or else ``NAME@1``, to ``NAME`` as in an earlier release's study, unless that is present."""
-    for suffix in (r"@2(?=(@1)?$)", r"@1$"):
-        present = set(profiles)
-        profiles = [name if (plain := re.sub(suffix, "", name)) in present else plain for name in profiles]
-    return profiles
 
 
 def _samples(run: ComparisonFolder) -> dict[str, Frame]:
@@ -253,7 +248,6 @@ def _scorecard(run: ComparisonFolder) -> Iterator[Series]:
 
 
 def _scorecard_definitions(run: ComparisonFolder) -> dict[str, str]:
-    is_weighted = SCORECARD_LATENCIES[0] in _samples(run)  # neither method weights the sites of a replayed trace
+    is_weighted = SCORECARD_LATENCIES[0] in _samples(run)  # those of a replayed trace are not
     latency = "sites weighted by share" if is_weighted else "over all operations"
-    method = min(run.recorded.scenario.method, 2)  # method 3 redefines no column
-    return dict.fromkeys(_WEIGHTED, latency) | dict.fromkeys(_BY_METHOD, f"method {method}")
+    return dict.fromkeys(_WEIGHTED, latency)

@@ -24,6 +24,7 @@ from consensus_bench.experiments.runs.job import run_tasks
 from consensus_bench.experiments.runs.provenance import code_hash, code_state_of, sources_hash
 from consensus_bench.experiments.runs.run_folder import Done, RunFolder, run_in_folder
 from consensus_bench.experiments.runs.runner import Progress, silent
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.reproduce.cases import Task, prepare_case, write_scenarios
 from consensus_bench.reproduce.experiment import Experiment, find_experiment, read_experiment, shipped
 from consensus_bench.reproduce.measures import Simulated, simulate
@@ -55,7 +56,7 @@ def reproduce(
     code = code_state_of(_code_hash(tasks))
     run_cases = partial(run_tasks, [tasks], _run_case, jobs, progress, write)
     folder = run_in_folder(KIND, identity, code, Simulated, run_cases, out, FILES)
-    write_values(folder.path, experiments, folder.manifest)
+    write_values(folder.path, experiments, Manifest.of(folder.manifest))
     for name, experiment in experiments.items():
         write_scenarios(folder.path, name, experiment.cases, groups[name])
     return folder

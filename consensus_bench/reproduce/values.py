@@ -10,7 +10,7 @@ import msgspec
 
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.runs.tables import write_csv
-from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.reproduce.experiment import MEASURED, Experiment
 from consensus_bench.reproduce.measures import Simulated
 
@@ -65,12 +65,11 @@ def simulated_cases(manifest: Manifest, experiment: str) -> list[Simulated]:
     return msgspec.convert(manifest.simulated[experiment], list[Simulated])
 
 
-def compare_values(experiments: Mapping[str, Experiment], manifest: AnyManifest) -> list[Value]:
+def compare_values(experiments: Mapping[str, Experiment], manifest: Manifest) -> list[Value]:
     """Pair every published value with the simulated one in a run's manifest."""
     values = []
-    recorded = Manifest.of(manifest)
     for name, experiment in experiments.items():
-        for case, result in zip(experiment.cases, simulated_cases(recorded, name), strict=True):
+        for case, result in zip(experiment.cases, simulated_cases(manifest, name), strict=True):
             cause = " ".join(experiment.causes.get(case.cause, "").split())
             if result.violation:
                 cause = f"A safety check failed: {result.violation}"
@@ -78,7 +77,7 @@ def compare_values(experiments: Mapping[str, Experiment], manifest: AnyManifest)
                 simulated = result.values.get(quantity)
                 tolerance = experiment.tolerance_of(case, quantity)
                 fitted = case.is_fitted(quantity)
-                reason = cause or (NO_VALUE if simulated is None else "No cause is recorded.")
+                reason = cause or (NO_VALUE if simulated is None else "No cause is manifest.")
                 category = experiment.category_of(case, quantity)
                 values.append(
                     Value(name, case.name, quantity, float(published), simulated, tolerance, fitted, reason, category)
@@ -86,7 +85,7 @@ def compare_values(experiments: Mapping[str, Experiment], manifest: AnyManifest)
     return values
 
 
-def write_values(folder: Path, experiments: Mapping[str, Experiment], manifest: AnyManifest) -> None:
+def write_values(folder: Path, experiments: Mapping[str, Experiment], manifest: Manifest) -> None:
     """Write reproduce.csv and a copy of the experiments, so that the report needs only the folder."""
     rows = ([getattr(value, name) for name in COLUMNS] for value in compare_values(experiments, manifest))
     with writing(folder) as stage:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.upgrades.folders import manifest_beside
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION, TODAYS_METHOD, migrate_scenario
 
 
@@ -22,3 +22,12 @@ def upgrade_scenario(data: Mapping[str, Any], path: Path) -> tuple[dict[str, Any
     check_version(data.get("version"))
     found, is_remeasured = migrate_scenario(data, manifest_beside(path))
     return found, [f"{path} {TODAYS_METHOD}"] if is_remeasured else []
+
+
+def manifest_beside(path: Path) -> Mapping[str, Any]:
+    """The manifest of the run that saved the scenario ``path``. It is empty if there is none, or it is damaged."""
+    try:
+        manifest = json.loads(path.with_name("manifest.json").read_bytes())
+    except (OSError, ValueError, RecursionError):
+        return {}
+    return manifest if isinstance(manifest, dict) and path.name == "scenario.toml" else {}

@@ -1,7 +1,7 @@
 """Availability metrics per client site.
 
 The availability columns of ``summary.csv`` and of the report are generated from ``SITE_METRICS``, so a new metric needs
-only a function and an entry in that mapping. If an older run folder lacks a metric's column, the metric is computed
+only a function and an entry in that mapping. If a run folder lacks a metric's column, the metric is computed
 from the stored operations.
 """
 

@@ -11,7 +11,7 @@ SITES_OF_CAUSE: Final = re.compile(
     r"|(?:(?<=finished at )|(?<=, and at )).+?(?=, which)"
     r"|(?<= on ).+?(?= and [\w-]+ on |;|$)"
 )
-"""Where the column ``cause`` lists sites (simulation/faults/causes.py). No release stores them separately."""
+"""Where the column ``cause`` lists sites (simulation/faults/causes.py)."""
 _MOST_NAMED: Final = 3
 
 

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import Places, display_name
 from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.site_names import named_target
@@ -99,8 +99,8 @@ def outcomes(faults: Frame) -> list[str]:
     """Describe the outcome of each admin command (such as a leadership transfer), and each fault that had no effect.
 
     Occurrences with the same kind, outcome and protocol share one line. It gives the first occurrence's target and
-    start time and, for admin commands that took effect, their median duration. The list is empty for folders from older
-    releases, which lack outcomes.
+    start time and, for admin commands that took effect, their median duration. The list is empty if the table has no
+    outcomes.
     """
     if "outcome" not in faults or not faults["outcome"].notna().any():
         return []
@@ -136,13 +136,13 @@ def without_target(run: ComparisonFolder) -> list[str]:
     """Describe the scenario's faults that were never injected, by protocol.
 
     A fault is not injected if its trigger never fires, its target is down, or it is an admin command that the protocol
-    does not support. Folders from older releases record only each fault's kind, so their faults are matched by kind.
+    does not support. If the table has only each fault's kind, the faults are matched by that.
     """
     lines = []
     rows = run.faults
-    older = len(rows) > 0 and rows["fault"].isna().any()
+    by_kind = len(rows) > 0 and rows["fault"].isna().any()
     for fault in run.recorded.scenario.faults:
-        key, value = ("kind", fault["kind"]) if older else ("fault", fault_line(parse_fault(fault)))
+        key, value = ("kind", fault["kind"]) if by_kind else ("fault", fault_line(parse_fault(fault)))
         injected = set(rows[rows[key] == value]["protocol"]) if len(rows) else set()
         by_reason: dict[str, list[str]] = {}
         for protocol in (protocol for protocol in run.protocols if protocol not in injected):
@@ -159,14 +159,14 @@ def effects(run: ComparisonFolder) -> list[str]:
     return notable + without_target(run)
 
 
-def kind_descriptions(faults: Frame, manifest: AnyManifest) -> list[str]:
-    """Return the manifest's description of each injected fault kind. Older manifests have none."""
-    known = Manifest.of(manifest).fault_kinds
+def kind_descriptions(faults: Frame, manifest: Manifest) -> list[str]:
+    """Return the manifest's description of each injected fault kind."""
+    known = manifest.fault_kinds
     return [f"{kind}: {known[kind]}" for kind in dict.fromkeys(faults["kind"]) if kind in known]
 
 
 def rows_of(faults: Frame) -> list[list[str]]:
-    """Format ``occurrences`` as table rows. The last column is empty for older runs, which lack outcomes."""
+    """Format ``occurrences`` as table rows. The last column is empty if the outcomes are unknown."""
     known = "outcome" in faults and faults["outcome"].notna().all()
     rows = []
     for row in records(occurrences(faults)):

@@ -16,7 +16,7 @@ TOLERATED: Final = "Tolerated failures"
 
 
 def injected_rows(faults: Frame, load_s: float = 0) -> Frame:
-    """Select the rows of ``faults.csv`` that count as injected. Those of older releases, without an outcome, all do."""
+    """Select the rows of ``faults.csv`` that count as injected. Those without an outcome all do."""
     rows = zip(faults["outcome"].astype(object).fillna(TOOK_EFFECT), faults["end_ms"] < 1000 * load_s, strict=True)
     return faults.loc[[counts_as_injected(*row) for row in rows]]
 

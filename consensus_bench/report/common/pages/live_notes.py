@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.experiments.runs.typed_manifest import AnyManifest, Manifest
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.notes import Note, as_notes
 
 MIN_TRIALS: Final = 20
 
 
-def busy_warning(manifest: AnyManifest) -> str:
+def busy_warning(manifest: Manifest) -> str:
     """Return a warning if the host was overloaded during any run."""
-    live = Manifest.of(manifest).live
+    live = manifest.live
     runs = list(live.load.values()) if live else []
     busy = [run for run in runs if run.busy]
     if not busy:

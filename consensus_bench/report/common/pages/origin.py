@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract.shell import quoted
-from consensus_bench.experiments.upgrades.folders import this_release
+from consensus_bench.experiments.runs.other_releases import this_release
 
 _PROJECT: Final = "consensus_bench"
 _UNLINKED: Final = f'<p class="origin"><a>{_PROJECT}</a>'

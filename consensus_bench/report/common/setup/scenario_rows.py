@@ -77,5 +77,5 @@ def fault_text(fault: Any, named: Named = str) -> str:
         parsed = parse_fault(fault)
         shown = named_fault(parsed, named)
         return fault if isinstance(fault, str) and shown == parsed else fault_line(shown)
-    except ConfigError:  # a kind or parameter of another release
+    except ConfigError:  # an unknown kind or parameter
         return setting_text(fault)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-import re
 from collections.abc import Mapping
 from importlib.metadata import version
 from pathlib import Path
@@ -21,27 +19,11 @@ def this_release() -> str:
 
 
 def other_release(manifest: Mapping[str, Any]) -> str:
-    """Return the release that wrote ``manifest``, as in "release 0.2.0", or "" if it was this one."""
+    """Return the release that wrote ``manifest``, as in "release VERSION", or "" if it was this one."""
     code = manifest.get("code")
     if not (isinstance(code, Mapping) and "version" in code):
-        return "an earlier release"
+        return "another release"
     return "" if code["version"] == this_release() else f"release {code['version']}"
-
-
-def is_written_before(manifest: Mapping[str, Any], release: tuple[int, ...]) -> bool:
-    """Whether an earlier release than ``release``, such as (0, 11), wrote ``manifest``."""
-    code = manifest.get("code")
-    number = code.get("version", "") if isinstance(code, Mapping) else ""
-    return tuple(map(int, re.findall(r"\d{1,9}", str(number)))) < release
-
-
-def manifest_beside(path: Path) -> Mapping[str, Any]:
-    """The manifest of the run that saved the scenario ``path``. It is empty if there is none, or it is damaged."""
-    try:
-        manifest = json.loads(path.with_name("manifest.json").read_bytes())
-    except (OSError, ValueError, RecursionError):
-        return {}
-    return manifest if isinstance(manifest, dict) and path.name == "scenario.toml" else {}
 
 
 def how_to_continue(folder: Path, manifest: Mapping[str, Any]) -> str:

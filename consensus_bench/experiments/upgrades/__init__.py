@@ -1,1 +1,0 @@
-"""Upgrades the scenario files and manifests of earlier releases."""

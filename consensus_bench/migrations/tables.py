@@ -1,0 +1,67 @@
+"""Completes stored tables. Each keeps its columns, and gets a missing one wherever that can be derived."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.migrations.scenarios import setting_tables
+
+if TYPE_CHECKING:
+    from pandas import DataFrame
+
+_AT_OTHER_SITES: Final = {"downtime_ms": "other_sites_ms", "longest_wait_ms": "other_sites_wait_ms"}
+_LINK_FAULTS: Final = (
+    "partition", "flapping", "swizzle", "slow-link", "lossy-link", "dropping-link", "duplicating-link",
+    "reordering-link",
+)  # fmt: skip
+"""No site loses its replica in these."""
+
+
+def migrate_faults(rows: DataFrame, manifest: Mapping[str, Any]) -> DataFrame:
+    """Convert a comparison's ``faults.csv``. The first release called the fault ``dropping-link`` ``lossy-link``."""
+    if manifest.get("definitions", {}).get("lossy_link") != "dropping":
+        return rows
+    return rows.replace({"kind": {"lossy-link": "dropping-link"}})
+
+
+def migrate_study_results(rows: DataFrame, scenario: Mapping[str, Any]) -> DataFrame:
+    """Derive the times at the surviving sites of a failover study up to 0.7.0, if they are known for every trial.
+
+    Such a study did not store which site lost its replica. That site's clients must retry in every trial, though, which
+    identifies it if no other site's do.
+    """
+    if "other_sites_ms" in rows or not {"fault", *_AT_OTHER_SITES} <= {*rows}:
+        return rows
+    if _has_local_reads(scenario) or rows["downtime_ms"].isna().any():  # these need the writes' or the groups' times
+        return rows
+
+    columns = list(rows.columns)
+    case = [*dict.fromkeys([*columns[: columns.index("protocol")], "fault"])]
+    is_site = rows["site"] != "ALL"
+    always_retries = rows.groupby([*case, "site"])["retried"].transform("min") > 0
+    is_lost = is_site & always_retries & rows["fault"].eq("crash-leader") & _has_fixed_leader_with_clients(scenario)
+
+    trial = [rows[key] for key in (*case, "protocol", "seed")]
+    is_link_fault = rows["fault"].map(lambda fault: fault.partition(":")[0]).isin(_LINK_FAULTS)
+    if not (is_lost.groupby(trial).transform("sum").eq(1) | is_link_fault).all():
+        return rows
+
+    derived = {"lost_replica": is_lost.astype(float)}
+    for column, name in _AT_OTHER_SITES.items():
+        kept = rows[column].where(is_site & ~is_lost & rows["given_up"].eq(0))
+        derived[name] = kept.where(is_site, kept.groupby(trial).transform("max"))
+    return rows.assign(**derived)
+
+
+def _has_local_reads(scenario: Mapping[str, Any]) -> bool:
+    tables = [*setting_tables(scenario), *scenario.get("options", {}).values()]
+    settings = (pair for table in tables if isinstance(table, Mapping) for pair in table.items())
+    return any(key.rpartition(".")[2] in ("reads", "read_by") and "local" in str(value) for key, value in settings)
+
+
+def _has_fixed_leader_with_clients(scenario: Mapping[str, Any]) -> bool:
+    return not any(
+        table.get("client_sites") or table.get("background") or "none" in str(table.get("leader", ""))
+        for table in setting_tables(scenario)
+    )
