@@ -1,77 +1,109 @@
-"""Converts a stored scenario."""
+"""Converts a stored scenario.
+
+It keeps what it states, and each former default that a setting can express. Only the former methods of measuring and
+of reading files are dropped.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any, Final, TypeAlias
+import re
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
 
-from consensus_bench.migrations.profiles import migrate_profile
-
-Data: TypeAlias = dict[str, Any]
+from consensus_bench.migrations.defaults import (
+    FIRST_RELEASE,
+    SECOND_RELEASE,
+    with_exact_times,
+    with_former_defaults,
+    with_former_responses,
+)
+from consensus_bench.migrations.nested import Data, dotted, in_varied_tables, setting_tables, workload_of
+from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 
 SCENARIO_VERSION: Final = 15
-OF_CLASS: Final = "preset:"
-"""In ``defaults``, this prefix marks the table of a shipped protocol and its subclasses. No label has a colon."""
-TODAYS_METHOD: Final = "is from an earlier release; its settings are kept, and it is measured by today's method"
 
-_EXACT_TIMES: Final = {"time_resolution": "0", "count_column": "none", "max_gap": "10000days"}
-_SWITCHES: Final = ("method", "former_lengths", "short_light_runs")
-_FIRST_RELEASE_SAVED: Final = {"client_timeout_ms", "local_rtt_ms", "load_duration", "sweep_warmup", "sweep_seeds"}
-_SINCE_SECOND_RELEASE: Final = {"version", "zone_rtt_ms", "precision", "vary", "points"}
+_TODAYS_METHOD: Final = "is from an earlier release; its settings are kept, and it is measured by today's method"
+_TODAYS_COSTS: Final = "varies profiles whose costs have changed since; they get today's costs"
+_RECORDED_MATRIX: Final = "manifest.json"
+
+_SWITCHES: Final = ("method", "former_lengths", "short_light_runs", "table_rules")
+_SWITCHES_IN_TABLES: Final = {"table": ("rules",), "workload": ("ycsb_version", "response_version", "trace_version")}
+_TODAYS_VALUES: Final = {"method": 3, "former_lengths": False, "short_light_runs": False}
+_OTHER_METHODS: Final = (*_SWITCHES, "table.rules", "workload.ycsb_version")
+
+_ALWAYS_SAVED: Final = {
+    "client_sites", "client_timeout_ms", "local_rtt_ms", "load_duration", "sweep_warmup", "sweep_seeds",
+}  # fmt: skip
+"""The first two releases saved all these keys of a comparison, which nobody writes by hand."""
+_SINCE_SECOND_RELEASE: Final = {"zone_rtt_ms", "precision", "vary", "points"}
+_FAULT_KEYS: Final = ("faults", "background", "nemesis")
 
 
-def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}) -> tuple[Data, bool]:
-    """Return the current form of a scenario, and whether it was measured in another way. ``manifest`` is its run's."""
+class Migrated(NamedTuple):
+    """A scenario in the current format, without the key ``version``. Each note continues a sentence after its name."""
+
+    data: Data
+    notes: list[str]
+
+
+def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}) -> Migrated:
+    """Convert a scenario. ``manifest`` is that of the run that saved it, if it is at hand."""
+    version = _format_of(stored, is_in_run_folder=bool(manifest))
     data = {key: value for key, value in stored.items() if key != "version"}
-    is_saved = bool(manifest) or data.keys() >= _FIRST_RELEASE_SAVED
-    version = stored.get("version", 1 if is_saved else SCENARIO_VERSION)
     if version >= SCENARIO_VERSION:
-        return data, False
+        return Migrated(data, [])
 
-    if data.keys() >= _FIRST_RELEASE_SAVED and stored.keys().isdisjoint(_SINCE_SECOND_RELEASE):
+    notes = [_TODAYS_METHOD] if version < 14 or _selects_other_method(data) else []
+    if version == FIRST_RELEASE:
         data = with_dropping_links(data)
-    if version <= 2 and "--nemesis" in str(manifest.get("command", "")).split():
-        data.setdefault("nemesis", "safe")  # these versions omitted it
-    current = in_every_table(data, without_switches)
-    is_remeasured = version < 14 or data.get("method", 3) != 3 or any(key in data for key in _SWITCHES[1:])
-    return current, is_remeasured
+    if manifest:
+        data = _with_recorded_choices(data, version, manifest)
+    data = with_former_defaults(without_switches(data), version)
+
+    if data.get("kind") != "elections":
+        data, has_all_costs = with_former_profiles(data, profile_format(version))
+        if not has_all_costs:
+            notes.append(_TODAYS_COSTS)
+    return Migrated(data, notes)
 
 
-def setting_tables(data: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """Return ``data`` and, in a study, the tables of its varied settings."""
-    tables = [data, data.get("vary"), *(points if isinstance(points := data.get("points"), list) else ())]
-    return [table for table in tables if isinstance(table, Mapping)]
+def _format_of(stored: Mapping[str, Any], is_in_run_folder: bool) -> int:
+    """A file without a version was either saved by one of the first two releases, or written by hand."""
+    if stored.get("version", 1) != 1:
+        return int(stored["version"])
+
+    is_second = (
+        not _SINCE_SECOND_RELEASE.isdisjoint(stored)
+        or "*" in stored.get("options", ())
+        or any("dropping-link" in str(stored.get(key)) for key in _FAULT_KEYS)
+    )
+    is_plan = stored.get("name") == "plan" and "client_sites" in stored
+    is_saved = stored.keys() >= _ALWAYS_SAVED or (is_second and (is_in_run_folder or is_plan))
+    if is_saved and "defaults" not in stored:
+        return SECOND_RELEASE if is_second else FIRST_RELEASE
+    return 2 if "version" in stored else SCENARIO_VERSION
 
 
-def with_topology(data: Mapping[str, Any], default: str, kind: Any = None) -> dict[str, Any]:
-    """Name the ``default`` matrix, unless ``data`` names or varies one. Elections without sites need none."""
-    given = {key for table in setting_tables(data) for key, value in table.items() if value not in (None, [], ())}
-    needs_none = data.get("kind", kind) == "elections" and "sites" not in given
-    return dict(data) if needs_none or "topology" in given else {**data, "topology": default}
+def _selects_other_method(data: Mapping[str, Any]) -> bool:
+    settings = (each for table in setting_tables(data) for each in dotted(table))
+    return any(key in _OTHER_METHODS and value != _TODAYS_VALUES.get(key) for key, value in settings)
 
 
-def in_every_table(data: Mapping[str, Any], step: Callable[[Mapping[str, Any]], Data]) -> Data:
-    found = step(data)
-    if isinstance(vary := found.get("vary"), Mapping) and isinstance(vary.get("profile"), list):
-        found["vary"] = {**vary, "profile": [*map(migrate_profile, vary["profile"])]}
-    if isinstance(found.get("points"), list):
-        found["points"] = [step(point) if isinstance(point, Mapping) else point for point in found["points"]]
-    return found
+def without_switches(data: Mapping[str, Any]) -> Data:
+    """Replace the keys that selected an earlier release's behaviour with ordinary settings, or drop them."""
+    workload = workload_of(data) or {}
+    if "trace_version" in workload:
+        data = with_exact_times(data)
+    if "response_version" in workload:
+        data = with_former_responses(data)
+    return in_varied_tables(_without_keys(data), _without_keys)
 
 
-def without_switches(table: Mapping[str, Any]) -> Data:
+def _without_keys(table: Mapping[str, Any]) -> Data:
     found = {key: value for key, value in table.items() if key not in _SWITCHES}
-    if "profile" in found:
-        found["profile"] = migrate_profile(found["profile"])
-    if isinstance(found.get("table"), Mapping):
-        found["table"] = {key: value for key, value in found["table"].items() if key != "rules"}
-    if isinstance(found.get("workload"), Mapping):
-        workload = dict(found["workload"])
-        workload.pop("ycsb_version", None)
-        implied: Data = {"preloaded": False} if workload.pop("response_version", None) else {}
-        if workload.pop("trace_version", None) and workload.get("keys") in ("trace", "trace-mix"):
-            implied |= _EXACT_TIMES
-        found["workload"] = implied | workload
+    for name, switches in _SWITCHES_IN_TABLES.items():
+        if isinstance(found.get(name), Mapping):
+            found[name] = {key: value for key, value in found[name].items() if key not in switches}
     return found
 
 
@@ -82,7 +114,55 @@ def with_dropping_links(data: Mapping[str, Any]) -> Data:
         if isinstance(value, list):
             return [*map(renamed, value)]
         if isinstance(value, dict):
-            return {key: renamed(inner) for key, inner in value.items()}
+            return {key: renamed(inner) if key in ("kind", "kinds") else inner for key, inner in value.items()}
         return value.replace("lossy-link", "dropping-link") if isinstance(value, str) else value
 
-    return {key: renamed(value) if key in ("faults", "background", "nemesis") else value for key, value in data.items()}
+    return {key: renamed(value) if key in _FAULT_KEYS else value for key, value in data.items()}
+
+
+# What only the manifest of the scenario's run reveals.
+
+
+def _with_recorded_choices(data: Data, version: int, manifest: Mapping[str, Any]) -> Data:
+    recorded = dict(dotted(manifest))
+    if version <= 2 and _had_default_nemesis(manifest):
+        data = {"nemesis": {"kinds": []}, **data}
+    if _release(recorded.get("code.version")) < (0, 16):
+        data = _with_hashicorp_leases(data)
+    has_former_reader = version <= 7 or "table_rules" in data or "table.rules" in dict(dotted(data))
+    return _with_recorded_matrix(data, recorded) if has_former_reader else data
+
+
+def _release(text: object) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d{1,9}", str(text))))
+
+
+def _had_default_nemesis(manifest: Mapping[str, Any]) -> bool:
+    """A study recorded it as an empty table, and other runs only in their command."""
+    scenario = manifest.get("scenario")
+    if isinstance(scenario, Mapping) and "nemesis" in scenario:
+        return bool(scenario["nemesis"] == {})
+    return "--nemesis" in str(manifest.get("command")).split()
+
+
+def _with_hashicorp_leases(data: Data) -> Data:
+    """The "best" reads of ``raft-hashicorp`` were leases. Only a study saves that word instead of the mode."""
+    protocols = data.get("protocols")
+    options = dict(data.get("options", {}))
+    for entry in map(str, protocols) if isinstance(protocols, list) else ():
+        label, _, spec = entry.rpartition("=")
+        own = options.get(label or spec, {})
+        if spec.removesuffix("+groups") == "raft-hashicorp" and (options.get("*", {}) | own).get("reads") == "best":
+            options[label or spec] = own | {"reads": "lease"}
+    return {**data, "options": options} if options else data
+
+
+def _with_recorded_matrix(data: Data, recorded: Mapping[str, Any]) -> Data:
+    """Take the round trips from the manifest, because today's reader may find others in the user's table."""
+    table = data.get("topology")
+    is_file = isinstance(table, str) and ("." in table or "/" in table)
+    has_matrix = not recorded.keys().isdisjoint(("topology.rtt_ms.matrix", "setup.matrix.rtt_ms.matrix"))
+    if not (is_file and has_matrix and recorded.get("scenario.topology") == table):
+        return data
+    sites = {"sites": recorded["setup.sites"]} if recorded.get("setup.sites") else {}  # a study may have none
+    return {**sites, **{key: value for key, value in data.items() if key != "table"}, "topology": _RECORDED_MATRIX}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.migrations.scenarios import setting_tables
+from consensus_bench.migrations.nested import setting_tables
 
 if TYPE_CHECKING:
     from pandas import DataFrame

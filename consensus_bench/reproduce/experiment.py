@@ -12,10 +12,8 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
 from consensus_bench.experiments.config.toml import load_toml
+from consensus_bench.migrations.experiments import EXPERIMENT_VERSION, migrate_experiment
 
-VERSION: Final = 5
-"""Version 2 has ``evidence`` and ``network``, and its scenarios have the defaults of scenario format 9. Those of
-versions 3 to 5 have the defaults of formats 10 to 12."""
 SHIPPED: Final = Path(__file__).parent / "published"
 
 Kind: TypeAlias = Literal["compare", "failover", "elections"]
@@ -116,16 +114,6 @@ def shipped() -> dict[str, Path]:
     return {path.stem: path for path in sorted(SHIPPED.glob("*.toml"))}
 
 
-def classified(name: str, experiment: Experiment) -> Experiment:
-    """Add ``evidence`` and ``network`` to the copy of a shipped experiment that an earlier release saved."""
-    if experiment.version > 1 or name not in shipped():
-        return experiment
-    current = read_experiment(shipped()[name])
-    if current.title != experiment.title:
-        return experiment
-    return msgspec.structs.replace(experiment, evidence=current.evidence, network=current.network)
-
-
 def find_experiment(name: str) -> Path:
     """Return the file of a shipped experiment, or ``name`` itself if it is a path."""
     if name in shipped():
@@ -152,9 +140,10 @@ def read_experiment(path: Path) -> Experiment:
     with error_prefix(str(path)):
         if not (tables := data.get("case")) or not isinstance(tables, list):
             raise ConfigError("an experiment needs at least one [[case]] table")
-        if data.get("version") not in range(1, VERSION + 1):
-            raise ConfigError(f"version is {data.get('version', 'missing')!r}; this release reads 1 to {VERSION}")
-        experiment = convert({**data, "case": []}, Experiment)
+        if data.get("version") not in range(1, EXPERIMENT_VERSION + 1):
+            version = data.get("version", "missing")
+            raise ConfigError(f"version is {version!r}; this release reads 1 to {EXPERIMENT_VERSION}")
+        experiment = convert({**migrate_experiment(data), "case": []}, Experiment)
         cases = {}
         for number, table in enumerate(tables, 1):
             with error_prefix(f"case {number}"):

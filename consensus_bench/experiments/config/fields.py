@@ -18,6 +18,8 @@ from msgspec.structs import replace
 from consensus_bench.contract.errors import ConfigError, did_you_mean, readable_error
 from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.portable_paths import with_portable_paths
+from consensus_bench.migrations.nested import dotted
+from consensus_bench.migrations.removed import removal
 
 _SHORT_FORMS: Final = {"workload": "preset", "profile": "base"}
 """Tables that may be given as a string: ``workload = "zipf"`` means ``workload = {preset = "zipf"}``."""
@@ -235,6 +237,9 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     def unvalidated(cls, values: dict[str, Any]) -> Self:
         if (kind := values.pop("kind", cls.command)) != cls.command:
             raise ConfigError(f'kind = {kind!r}: must be "{cls.command}" here')
+        for key, _ in dotted(values):
+            if line := removal(key):
+                raise ConfigError(line)
         for key, value in values.items():
             if key not in cls.__struct_fields__:
                 hint = did_you_mean(key, cls._known_names(), f"; see `consensus-bench {cls.command} --help`")

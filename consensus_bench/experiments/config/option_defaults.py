@@ -15,7 +15,8 @@ import msgspec
 from consensus_bench.contract import Replica
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry, with_labels
 from consensus_bench.experiments.config.system_presets import PRESETS, options_under_load
-from consensus_bench.migrations.scenarios import OF_CLASS, SCENARIO_VERSION
+from consensus_bench.migrations.defaults import OF_CLASS
+from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 
 OptionTables: TypeAlias = Mapping[str, Mapping[str, Any]]
 """Protocol name or label -> option -> value."""
