@@ -1,7 +1,7 @@
 """The one writer of CSV files, and its inverse. Text that a spreadsheet would run as a formula gets an apostrophe.
 
-Other files, such as those of earlier releases, may have names that start with an apostrophe and an equals sign. So a
-file with added apostrophes says so itself: its first title alone is quoted without need, which no CSV parser notices.
+Other files may have names that start with an apostrophe and an equals sign. So a file with added apostrophes says so
+itself: its first title alone is quoted without need, which no CSV parser notices.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def _needs_escape(text: str) -> bool:
 
 
 def open_csv(path: Path) -> io.StringIO:
-    """Open a result file of any release for a CSV parser, with the original names."""
+    """Open a result file for a CSV parser, with the original names."""
     return io.StringIO(unescaped(path.read_bytes().decode("utf-8-sig")), newline="")
 
 

@@ -7,7 +7,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 _MODULES = {
-    "geography": ("FIBRE_KM_PER_MS", "Detour", "distance_km", "fibre_floor_ms", "fibre_ratio", "triangle_violations"),
+    "geography": ("FIBRE_KM_PER_MS", "Detour", "distance_km", "fibre_floor_ms", "triangle_violations"),
     "loading": ("load_topology", "shipped_folder", "topology_names"),
     "matrix": ("Location", "Topology"),
     "summary": ("Summary", "summarise"),
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
     from consensus_bench.topology.geography import Detour as Detour
     from consensus_bench.topology.geography import distance_km as distance_km
     from consensus_bench.topology.geography import fibre_floor_ms as fibre_floor_ms
-    from consensus_bench.topology.geography import fibre_ratio as fibre_ratio
     from consensus_bench.topology.geography import triangle_violations as triangle_violations
     from consensus_bench.topology.loading import load_topology as load_topology
     from consensus_bench.topology.loading import shipped_folder as shipped_folder

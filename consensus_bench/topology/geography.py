@@ -56,19 +56,6 @@ def fibre_floor_ms(a: Location, b: Location) -> float:
     return 2 * distance_km(a, b) / FIBRE_KM_PER_MS
 
 
-def fibre_ratio(topology: Topology, a: str, b: str) -> float | None:
-    """Retired: use ``Topology.rtt`` and ``fibre_floor_ms``.
-
-    Return the measured RTT divided by its lower bound, or None if the locations are unknown or identical.
-    """
-    here = topology.place(a)
-    there = topology.place(b)
-    if here is None or there is None:
-        return None
-    floor = fibre_floor_ms(here, there)
-    return topology.rtt(a, b) / floor if floor > 0 else None
-
-
 class Detour(msgspec.Struct, frozen=True):
     """A triangle inequality violation: the route through ``via`` is faster than the direct link."""
 

@@ -39,8 +39,8 @@ class Conditions(NamedTuple):
         )
         return [text.format(value) for value, text in formats if value is not None]
 
-    def checked(self, advice: str = f"measure with: {FIO_COMMAND}", strict: bool = True) -> list[str]:
-        """Return the warnings. If ``strict``, times that are not those of a log's fsync raise ``ConfigError``."""
+    def checked(self, advice: str = f"measure with: {FIO_COMMAND}") -> list[str]:
+        """Return the warnings. Times that are not those of a log's fsync raise ``ConfigError``."""
         per_sync = 1 if self.writes_per_sync is None else self.writes_per_sync
         faults = [f"the measurement failed with {self.error}"] if self.error else []
         if self.fault:
@@ -58,6 +58,6 @@ class Conditions(NamedTuple):
             doubts.append(f"{self.syncs:g} fsyncs are too few for a p99")
         elif self.syncs and self.seconds and self.seconds < _BRIEF_S and self.syncs < _BRIEF_SYNCS:
             doubts.append(f"{self.seconds:.2g} s are too short to show the disk's stalls")
-        if faults and strict:
+        if faults:
             raise ConfigError("; ".join([*faults, *doubts, advice]))
-        return [f"{doubt}; {advice}" for doubt in (*faults, *doubts)]
+        return [f"{doubt}; {advice}" for doubt in doubts]

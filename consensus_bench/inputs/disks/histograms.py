@@ -37,12 +37,12 @@ _ALIKE: Final = 1.25
 """Members count as one disk if their means and percentiles are within this factor."""
 
 
-def read_histogram(text: str, member: str = "", strict: bool = True) -> Measurement | None:
+def read_histogram(text: str, member: str = "") -> Measurement | None:
     """The measurement in ``text``, or None if it has no metrics. ``member`` is a label's value that selects series."""
     if not is_prometheus(text):
         return None
     metrics = read_metrics(text, _FSYNC, BESIDE_FSYNCS)
-    metric = _metric(metrics.histograms, strict)
+    metric = _metric(metrics.histograms)
     unit, unit_ms = _unit(metric)
     series = histograms_of(metrics.histograms, metric)
     if not series:
@@ -101,13 +101,12 @@ def _repeated_scrapes(series: Sequence[Histogram]) -> tuple[str, ...]:
     return ()
 
 
-def _metric(series: Sequence[TimeSeries], strict: bool) -> str:
+def _metric(series: Sequence[TimeSeries]) -> str:
     """The name of the histogram. Of several, use that of the write-ahead log."""
     names = sorted({each.name.removesuffix("_bucket") for each in series if "le" in each.labels})
     logs = [name for name in names if not _OTHER_FILES.search(name)]
-    if names and not logs and strict:
+    if names and not logs:
         raise ConfigError(f"{names[0]} does not time the fsyncs of a log; use {_SOUGHT}")
-    logs = logs or names
     chosen = [name for name in logs if name.endswith(_KNOWN)]
     chosen = chosen or [name for name in logs if not name or re.search("wal|log", name)] or logs
     if len(chosen) > 1:

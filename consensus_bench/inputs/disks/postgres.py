@@ -28,7 +28,7 @@ _ROW: Final = re.compile(rf"\b({'|'.join(_METHODS)})\b[\s*`|]*+(?:(\d{{1,12}}[.,
 _ADVICE: Final = "measure with: LC_ALL=C pg_test_fsync"
 
 
-def read_pg_test_fsync(text: str, strict: bool = True) -> Measurement | None:
+def read_pg_test_fsync(text: str) -> Measurement | None:
     """The measurement in ``text``, or None if it is not this program's output."""
     tables = [table for table in _TABLE.finditer(text) if "datasync" in table[2]]
     if not tables and not _SIGNATURE.search(text):
@@ -50,7 +50,7 @@ def read_pg_test_fsync(text: str, strict: bool = True) -> Measurement | None:
         error=failure[1] if failure else "",
         fault=_missing_rate(rows, method),
     )
-    warnings = conditions.checked(_ADVICE, strict) if conditions.fault else conditions.checked(strict=strict)
+    warnings = conditions.checked(_ADVICE) if conditions.fault else conditions.checked()
     mean_ms = max(MIN_MS, round(1000 / rates[method], 3))
     disk = Disk(mean_ms, cv=find_profile(DEFAULT_PROFILE).fsync_cv, warnings=tuple(warnings))
     reading = f"pg_test_fsync's mean for {method}, with the default profile's spread"

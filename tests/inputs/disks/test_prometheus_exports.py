@@ -12,7 +12,6 @@ from consensus_bench.experiments.config import measured_disks
 from consensus_bench.experiments.config.measured_disks import read_measurement
 from consensus_bench.experiments.config.profile_tables import with_measurement
 from consensus_bench.inputs.disks.query_results import WEEK_QUERY
-from consensus_bench.inputs.disks.samples import Sample, read_gauges, read_samples
 
 FSYNC = "etcd_disk_wal_fsync_duration_seconds_bucket"
 WRITE = "etcd_disk_wal_write_duration_seconds_bucket"
@@ -226,8 +225,3 @@ def test_a_week_of_five_members_at_a_sample_a_minute_is_read(tmp_path):
     file.write_text(dump([each for pod in "abcde" for each in histogram(pod, steps)]))
     assert file.stat().st_size > measured_disks.MAX_BYTES
     assert [(each.above[1.024], each.seconds) for each in with_measurement(file)[1].stalls] == [(100, 604_800)] * 5
-
-
-def test_the_retired_readers_give_single_samples():
-    assert read_samples(dump(ASH), re.compile("fsync"))[0] == Sample(FSYNC, {"pod": "ash", "le": "0.002"}, 0, START)
-    assert [each.value for each in read_gauges(api(ASH), [CHANGES])] == [4, 4, 7]

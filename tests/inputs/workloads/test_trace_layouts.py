@@ -292,12 +292,10 @@ def test_loosely_titled_columns_set_the_site_and_the_size():
     assert (parse(LOOSE, size_column="none").rows["size"] == NO_SIZE).all()
 
 
-@pytest.mark.parametrize(("version", "warnings"), [(2, 0), (3, 1)])
-def test_a_scenario_saved_without_those_columns_still_runs(version, warnings):
-    """Version 2 does not read these columns at all, so it has nothing to warn of."""
+def test_stated_sites_and_size_win_over_loosely_titled_columns():
     sites = ("us-east-1", "eu-west-1", "ap-northeast-1")
-    prepared = setup(LOOSE.replace("65536", "1e9"), {"version": version, "client_sites": sites}, keys="trace", size=16)
-    assert (prepared.client_sites, prepared.workload.size, len(prepared.replay.warnings)) == (sites, 16, warnings)
+    prepared = setup(LOOSE.replace("65536", "1e9"), {"client_sites": sites}, keys="trace", size=16)
+    assert (prepared.client_sites, prepared.workload.size, len(prepared.replay.warnings)) == (sites, 16, 1)
 
 
 def test_a_single_json_record_is_replayed_at_one_site():

@@ -131,11 +131,11 @@ def test_reading_needs_little_memory_per_row():
 def test_a_scenario_finds_its_workload_file_and_round_trips(text):
     Path("sub").mkdir()
     Path("sub/load").write_text(text)
-    Path("sub/s.toml").write_text('version = 10\nworkload = "load"')
+    Path("sub/s.toml").write_text('workload = "load"')
     scenario = load_scenario(Path("sub/s.toml"))
     Path("saved.toml").write_text(scenario_toml(scenario.identity()))
     assert load_scenario(Path("saved.toml")) == scenario
-    overridden = merged(make_scenario({}).identity(), {"workload": {"preset": "sub/load", "equal_loads": True}})
+    overridden = merged(make_scenario({}).identity(), {"workload": {"preset": "sub/load"}})
     assert make_scenario(overridden).workload == scenario.workload
 
 
