@@ -74,9 +74,10 @@ class Planning(Config, frozen=True, kw_only=True):
         "Keep replicas close enough, and timeouts short enough, to elect a new leader within this time.", "SECONDS",
         "Cluster")] = None
     read_percent: Annotated[float, replace(shared.READ_PERCENT, aliases=("reads",))] = 0.0
-    read_by: Annotated[Literal["log", "index", "lease", "quorum", "local"], Setting(
+    read_by: Annotated[Literal["log", "index", "lease", "quorum", "local", "best"], Setting(
         "Serve reads through the log, by ReadIndex, under a leader lease, from a quorum, or from the nearest replica's "
-        "possibly stale state.", "", "Load", needs=(_READS,), default_text="log, or that of --system")] = "log"
+        "possibly stale state; best gives each protocol its fastest linearizable reads.", "", "Load",
+        needs=(_READS,), default_text="log, or that of --system")] = "log"
     follower_reads: Annotated[bool, Setting(
         "With --read-by index or lease, serve a read at the replica that the client contacts.", "", "Load",
         needs=(_READS,))] = False

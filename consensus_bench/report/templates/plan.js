@@ -4,7 +4,8 @@
 //   sites     [{code, place, region, longitude, latitude}]; the zones of one `region` fail together
 //   delay_ms  one-way delays, indexed by [from][to]; null if not measured
 //   zone_ms   the round-trip time between two zones of a region
-//   demand    {conflict, reads, read_by, route, follower_reads, witnesses_serve, learners_forward}, as in `Demand`
+//   demand    {conflict, reads, read_by, leaderless_read_by, route, follower_reads, witnesses_serve,
+//             learners_forward}, as in `Demand`
 //   users     {site: weight} of the client sites
 //   choices   [{replicas, roles, leader, protocol, is_today}]: deployments, the advised one first; `is_today` marks the current one
 //   ranked    for each row of the ranking, its index in `choices`
@@ -55,7 +56,8 @@ function latency({ voters, serving, size }, leader, site) {
   const led = leader !== null;
   const forwarding = data.demand.learners_forward ? serving : serving.filter((r) => voters.includes(r));
   const entry = contact(forwarding, site, leader);
-  const { conflict, reads, read_by, route, follower_reads } = data.demand;
+  const { conflict, reads, route, follower_reads } = data.demand;
+  const read_by = led ? data.demand.read_by : data.demand.leaderless_read_by;
   const byMajority = quorumRound(voters, entry, majority(size));
   const toEntry = roundTrip(site, entry), relayed = toEntry + (led ? roundTrip(entry, leader) : 0);
   const trip = led && route === "direct" ? oneWay(site, entry) + oneWay(entry, leader) + oneWay(leader, site) : relayed;
@@ -64,7 +66,7 @@ function latency({ voters, serving, size }, leader, site) {
   const commit = led ? quorumRound(voters, leader, majority(size)) : leaderless;
   const write = trip + commit;
   const lease = follower_reads || !voters.includes(entry) ? relayed : trip; // a learner serves its reads itself
-  const read = { quorum: toEntry + byMajority, local: roundTrip(site, contact(serving, site, null)), ...(led && { lease, index: lease + commit }) }[read_by] ?? write;
+  const read = { quorum: toEntry + byMajority, local: roundTrip(site, contact(serving, site, null)), lease, index: lease + commit }[read_by] ?? write;
   return { read, write, mean: write === Infinity ? write : write + reads * (read - write) };
 }
 

@@ -175,9 +175,12 @@ def test_a_failover_and_its_study_say_that_they_probe(tmp_path):
 
 @pytest.mark.slow
 def test_the_writes_that_time_an_outage_of_groups_do_not_lengthen_it():
-    """A site needs a request's way to the new leader, and one commit, on top of the election."""
-    workload = {"size": 1_000_000, "rate": 0.01}
-    [trial] = trials(prepare_failover({"protocols": ["raft+groups"], "workload": workload, "seeds": 1, "duration": 9}))
-    impact = run_trial(trial, lambda: False)[0].cost
-    waits_ms = [impact.outages[site].longest_wait_ms for site in trial.sites if site not in impact.fault_sites]
-    assert impact.last_leader_ms < max(waits_ms) < impact.last_leader_ms + 500
+    def waits_ms(size):
+        """The load is so light that no other operation comes."""
+        given = {"protocols": ["raft+groups"], "workload": {"size": size, "rate": 0.001}, "seeds": 1, "duration": 9}
+        [trial] = trials(prepare_failover(given))
+        return [outage.longest_wait_ms for outage in run_trial(trial, lambda: False)[0].cost.outages.values()]
+
+    of_small_values = waits_ms(16)
+    assert waits_ms(1_000_000) == pytest.approx(of_small_values, abs=1)
+    assert min(of_small_values) > 1000
