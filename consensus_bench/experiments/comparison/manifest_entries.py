@@ -6,13 +6,10 @@ from typing import Any
 
 import msgspec
 
-from consensus_bench.experiments.comparison.causes import GIVEN
 from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
 from consensus_bench.experiments.comparison.leader_crash import crash_config, metric_of
 from consensus_bench.experiments.comparison.published_order import with_published_order
-from consensus_bench.experiments.comparison.saturation import saturated_protocols
 from consensus_bench.experiments.comparison.schedule import Schedule
-from consensus_bench.experiments.config.chosen import has_default_clients
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.ignored import for_manifest
 from consensus_bench.experiments.config.resolve import Setup
@@ -29,7 +26,7 @@ def comparison_manifest(
     schedule: Schedule, runs: list[Run], results: dict[str, Result], findings: list[Findings]
 ) -> dict[str, Any]:
     """Describe the finished runs. ``runs`` are those with the scenario's own setup."""
-    manifest = _outcomes(schedule, runs, results) | _saturation(schedule, results)
+    manifest = _outcomes(schedule, runs, results)
     if differences := _deviations(schedule, findings):
         manifest["deviations"] = msgspec.to_builtins(differences)
     return manifest
@@ -45,6 +42,7 @@ def _outcomes(schedule: Schedule, runs: list[Run], results: dict[str, Result]) -
     manifest = {
         **manifest_of(setup, runs, results, command_line),
         "crash": crash_config(setup),
+        "sweeps_own_load": True,
         "crashed_share": min(_crashed_share(setup.for_protocol(entry.label)) for entry in setup.entries),
         "seeds": list(dict.fromkeys(run.seed for run in runs if run.purpose == "main")),
     }
@@ -69,18 +67,6 @@ def _crashed_share(setup: Setup) -> float:
     nearest = (setup.geography.contacts(site)[0] for site in range(len(setup.shares)))
     shares = [share for share, replica in zip(setup.shares, nearest, strict=True) if replica == setup.settled_leader]
     return sum(shares) / sum(setup.shares)
-
-
-def _saturation(schedule: Schedule, results: dict[str, Result]) -> dict[str, Any]:
-    """Return the manifest's entries on the workloads under which the default clients saturate a protocol."""
-    if not has_default_clients(schedule.setup.scenario):
-        return {}
-    runs = {GIVEN: schedule.main_runs}
-    for each in schedule.alternatives:
-        runs.setdefault(each.name, []).extend(each.runs)
-
-    found = {name: saturated_protocols(own, results) for name, own in runs.items()}
-    return {"saturated": found, "light_clients": schedule.light_clients} if any(found.values()) else {}
 
 
 def _deviations(schedule: Schedule, findings: list[Findings]) -> list[Deviation]:

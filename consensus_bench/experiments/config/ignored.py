@@ -116,6 +116,7 @@ def _is_changed(setup: Setup, table: str, entry: str) -> bool:
     workload = scenario.workload
     preset = parse_workload(source_table(workload))
     implied = {"clients": scenario.declared()["clients"].default, "think_ms": scenario.default_think_ms()}
+    implied |= scenario.chosen
     return getattr(workload, entry) not in (getattr(preset, entry), implied.get(entry))
 
 

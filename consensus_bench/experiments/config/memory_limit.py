@@ -7,8 +7,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from msgspec.structs import replace
-
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.rates import expected_rate, leader_capacity
 from consensus_bench.experiments.config.scenario import Scenario
@@ -38,22 +36,18 @@ def check_size(scenario: Scenario, geography: Geography) -> None:
 def _run_sizes(scenario: Scenario, geography: Geography) -> dict[str, tuple[int, float]]:
     """The closed-loop clients and the operations of each kind of run, by the settings that determine them."""
     workload = scenario.workload
-    clients = workload.clients * len(geography.clients)
+    clients = 0 if workload.rate else workload.clients * len(geography.clients)
     profile = find_profile(scenario.profile)
-    closed_loop_rate = expected_rate(geography, profile, replace(workload, rate=0.0))
+    own_rate = expected_rate(geography, profile, workload)
 
-    runs: dict[str, tuple[int, float]] = {}
-    if workload.rate:
-        runs["rate or duration"] = (0, workload.rate * scenario.duration)
-    else:
-        runs["clients or duration"] = (clients, closed_loop_rate * scenario.duration)
-
+    load = "rate" if workload.rate else "clients"
+    runs = {f"{load} or duration": (clients, own_rate * scenario.duration)}
     if scenario.load_rates:
         capacity = leader_capacity(profile, len(geography.replicas), workload.size) or 0.0
         rate = capacity if scenario.load_rates == "auto" else max(scenario.load_rates)
         runs["load_rates or load_duration"] = (0, rate * scenario.load_duration)
     if scenario.conflict_levels and workload.keys == "conflict":
-        runs["clients or conflict_duration"] = (clients, closed_loop_rate * scenario.conflict_duration)
+        runs[f"{load} or conflict_duration"] = (clients, own_rate * scenario.conflict_duration)
     return runs
 
 

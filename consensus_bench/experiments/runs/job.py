@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias
 
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.config.chosen import CHOSEN, with_chosen
+from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.ignored import ignored_settings, warn_of
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.scenario import scenario_toml
-from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, R
 from consensus_bench.experiments.runs.etcd_database import warn_of_database
 from consensus_bench.experiments.runs.limits import Limit, LimitCaveats
@@ -88,12 +86,6 @@ def run_scenario(
         (parts.folder / SCENARIO_FILE).write_text(scenario_toml(saved), encoding="utf-8")
         return do(parts)
 
-    def may_reuse(folder: Path) -> bool:
-        """Only clients that the command chose get a light load, so the same number can give other results."""
-        path = folder / SCENARIO_FILE
-        chosen = load_toml(path, "a scenario in TOML").get(CHOSEN, {}) if path.is_file() else {}
-        return ("clients" in chosen) == ("clients" in scenario.chosen)
-
     code = code_state(setup)
-    found = run_in_folder(scenario.name, identity, code, result_type, save_and_do, scenario.out, files, may_reuse)
+    found = run_in_folder(scenario.name, identity, code, result_type, save_and_do, scenario.out, files)
     return result_in(found)

@@ -3,13 +3,13 @@
 import re
 
 import pytest
+from consensus_bench.experiments.comparison.saturation import relieving_clients
 from model_system import ROUND, probe
 from msgspec.structs import replace
 from small import search_only
 
 import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
-from consensus_bench.experiments.comparison.saturation import relieving_clients
 from consensus_bench.experiments.config.chosen import has_default_clients, with_chosen
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
