@@ -36,6 +36,12 @@ def completed(kind: type[_S], given: Mapping[str, Any], where: str = "") -> _S:
     return replace(scenario, chosen=chosen_values(scenario, {**given, **for_limits}))
 
 
+def with_default_load(kind: type[Scenario], given: Mapping[str, Any], where: str = "") -> dict[str, Any]:
+    """Add only the default rate to the ``given`` settings, for runs whose lengths follow other rules."""
+    usual, _ = choices(kind.of(given, where), given, where)
+    return merged(given, {"workload": usual["workload"]}) if "workload" in usual else dict(given)
+
+
 def choices(
     scenario: Scenario, given: Mapping[str, Any], where: str = "", load: Callable[..., Topology] = load_topology
 ) -> Choices:

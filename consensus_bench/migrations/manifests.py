@@ -28,6 +28,7 @@ _FORMER_DEFINITIONS: Final = (
     ((0, 13), "probe_requests", "none"),
     ((0, 13), "crash_trials", "light load"),
     ((0, 14), "rates", "equal"),
+    ((0, 18), "crashed_site", "closed loop"),
 )
 
 

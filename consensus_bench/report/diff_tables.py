@@ -143,6 +143,8 @@ def _affected_columns(subject: str, folder: Path, kind: str) -> set[str]:
             return _OF_REQUESTS
         case "crash_trials":
             return _affected_downtimes(_recorded(folder))
+        case "crashed_site":
+            return {RECOVERIES[1]}
         case "rates":
             return _affected_by_shares(folder)
     return set()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import consensus_bench
 from consensus_bench.experiments.config.scenario import Scenario
@@ -15,18 +15,22 @@ SEED_STEP: Final = 1000
 
 
 def _steady(folder: Path) -> None:
-    checked(consensus_bench.compare(protocols="raft,epaxos", runs=40, no_sweeps=True, out=folder / "steady"))
+    checked(
+        consensus_bench.compare(protocols="raft,epaxos", clients=10, runs=40, no_sweeps=True, out=folder / "steady")
+    )
 
 
 def _crash(folder: Path) -> None:
-    faults = ["crash:leader@5"]
-    checked(consensus_bench.compare(protocols="raft", faults=faults, runs=80, no_sweeps=True, out=folder / "crash"))
+    crash: dict[str, Any] = {"faults": ["crash:leader@5"], "clients": 10, "client_timeout": 10_000}
+    checked(consensus_bench.compare(protocols="raft", **crash, runs=80, no_sweeps=True, out=folder / "crash"))
 
 
 def _failover(folder: Path) -> None:
     protocols = "multi-paxos,raft,slow=raft"
     options = {"slow": {"election_timeout_ms": [1150, 2300]}}
-    checked(consensus_bench.failover(protocols=protocols, options=options, runs=300, out=folder / "failover"))
+    checked(
+        consensus_bench.failover(protocols=protocols, options=options, clients=4, runs=300, out=folder / "failover")
+    )
 
 
 def _searches(folder: Path) -> None:
@@ -43,7 +47,7 @@ def _comparisons(folder: Path) -> None:
         out = folder / "comparisons" / str(number)
         checked(
             consensus_bench.compare(
-                seed=number * SEED_STEP + 1, runs=len(Scenario().seeds), conflict_levels="off", out=out
+                seed=number * SEED_STEP + 1, clients=10, runs=len(Scenario().seeds), conflict_levels="off", out=out
             )
         )
 

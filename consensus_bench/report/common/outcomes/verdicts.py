@@ -47,6 +47,13 @@ def beyond_chance(manifest: Manifest, varied: Mapping[str, object] = {}) -> list
     return [] if is_left_to_chance(manifest, (), varied) else [*manifest.leaderless]
 
 
+def has_steady_rate(manifest: Manifest | None) -> bool:
+    """Whether the runs have an open loop, and nothing disturbs them."""
+    if manifest is None or not manifest.workload.rate:
+        return False
+    return not any(manifest.settings.get(key) for key in ("faults", "processes")) and "nemesis" not in manifest.settings
+
+
 def sets_own_load(manifest: Manifest | None) -> bool:
     """Whether the run is known to be a closed loop that neither a fault nor a first election disturbs."""
     if manifest is None or manifest.workload.rate or manifest.workload.keys == "trace":
