@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import product
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import msgspec
@@ -13,7 +14,7 @@ import pytest
 from consensus_bench.checking.harness.events import Event
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.replay import replay
-from consensus_bench.checking.harness.trace import Trace
+from consensus_bench.checking.harness.trace import Trace, read_trace
 from consensus_bench.checking.random_runs import ScheduleViolated, run_seeds
 from consensus_bench.contract import Cluster, Command
 from consensus_bench.contract.registry import find_protocol, make_options
@@ -31,6 +32,15 @@ def raft_trace(*events: Event, own_at_once: bool = True) -> Trace:
     for event in events:
         execution.take(event)
     return execution.trace("raft", PLAIN, None)
+
+
+def as_version_2(trace: Trace) -> Trace:
+    """Store ``trace`` without its typed values, and read it again."""
+    data = msgspec.to_builtins(trace) | {"version": 2}
+    data.pop("decides", None)
+    with TemporaryDirectory() as folder:
+        (file := Path(folder, "trace.json")).write_bytes(msgspec.json.encode(data))
+        return read_trace(file)
 
 
 def with_step(trace: Trace, number: int, **changes: Any) -> Trace:

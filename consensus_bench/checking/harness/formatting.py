@@ -63,7 +63,7 @@ def show_detail(
 
     If two different commands have the same name, their client and request numbers are added.
     """
-    parts = parts_of(detail) or find_commands(detail)
+    parts = parts_of(detail) or _find_commands(detail)
     names = {part: command_name(part.command) for part in parts if isinstance(part, CommandPart)}
     uses = Counter(names.values())
 
@@ -78,8 +78,8 @@ def show_detail(
     return "".join(map(shown, parts))
 
 
-def find_commands(text: str) -> list[Part]:
-    """Find each ``Command(...)`` in a text without parts: a protocol's own message, or one of an earlier release."""
+def _find_commands(text: str) -> list[Part]:
+    """Find each ``Command(...)`` in a text without parts, such as a protocol's own message."""
     parts: list[Part] = []
     end = 0
     for found in _COMMAND.finditer(text):

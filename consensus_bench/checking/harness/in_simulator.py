@@ -52,7 +52,7 @@ def replay_in_simulator(trace: Trace) -> Replayed:
     Raises ``ConfigError`` at the first step that is impossible or sends different messages than recorded.
     """
     protocol = find_protocol(trace.protocol)
-    trace = trace.with_added_options(protocol)
+    trace = trace.with_all_options(protocol)[0]
     execution = replay(trace, protocol, make_options(protocol, trace.options, trace.replicas))
     # Use the replayed messages, which may have gained fields since the trace was recorded.
     world = ScriptedWorld(msgspec.structs.replace(trace, messages=tuple(execution.envelopes)), execution.cut_short)

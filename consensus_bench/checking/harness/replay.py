@@ -8,10 +8,10 @@ from consensus_bench.checking.harness.durability import DURABILITY
 from consensus_bench.checking.harness.events import NotEnabled
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.formatting import show
-from consensus_bench.checking.harness.trace import FORMER_NAMES, Envelope, Trace, TraceStep
+from consensus_bench.checking.harness.trace import Envelope, Trace, TraceStep
 from consensus_bench.contract import ConfigError, Options, Replica
 from consensus_bench.contract.registry import make_options
-from consensus_bench.migrations.traces import FORMER_DEFAULTS
+from consensus_bench.migrations.traces import FORMER_NAMES
 
 
 class Rerun(msgspec.Struct, frozen=True):
@@ -31,28 +31,19 @@ class Rerun(msgspec.Struct, frozen=True):
 def rerun(trace: Trace, protocol: type[Replica]) -> Rerun:
     """Replay ``trace`` with its recorded options. If the exact replay fails, fall back to ``follow``.
 
-    A version 1 trace omits default options. If its release is unknown, the defaults of each release are tried.
+    If the options that the trace omits may have had several values, each is tried.
     """
-    trace = trace.with_added_options(protocol)
-    if trace.version > 1:
-        options = {
-            name: value for name, value in trace.options.items() if name in protocol.options_type.__struct_fields__
-        }
-        unknown = ", ".join(name for name in trace.options if name not in options)
-        found = _rerun(msgspec.structs.replace(trace, options=options), protocol)
-        return msgspec.structs.replace(
-            found, assumption=unknown and f"has options that {protocol.name} lacks; ignoring {unknown}"
-        )
-    releases = [trace.release] if trace.release else [*reversed(FORMER_DEFAULTS)]
-    candidates = [trace.with_defaults_of(release, protocol) for release in releases]
-    if all(each.options == candidates[0].options for each in candidates):
-        return _rerun(candidates[0], protocol)
+    known = protocol.options_type.__struct_fields__
+    unknown = ", ".join(name for name in trace.options if name not in known)
+    options = {name: value for name, value in trace.options.items() if name in known}
+    candidates = msgspec.structs.replace(trace, options=options).with_all_options(protocol)
+
     reruns = [_rerun(each, protocol) for each in candidates]
     best = min(reruns, key=lambda each: (bool(each.divergence), each.execution.violation is None, each.missed))
-    if sum(not each.divergence for each in reruns) == 1:
-        return best
-    assumption = f"does not record its defaults; assuming those of release 0.1.0 ({best.trace.release})"
-    return msgspec.structs.replace(best, assumption=assumption)
+    assumptions = [f"has options that {protocol.name} lacks; ignoring {unknown}"] if unknown else []
+    if len(reruns) > 1 and sum(not each.divergence for each in reruns) != 1:
+        assumptions.append(f"does not record its defaults; assuming those of release {best.trace.release}")
+    return msgspec.structs.replace(best, assumption=", and ".join(assumptions))
 
 
 def _rerun(trace: Trace, protocol: type[Replica]) -> Rerun:
@@ -65,11 +56,11 @@ def _rerun(trace: Trace, protocol: type[Replica]) -> Rerun:
 
 
 def replay(trace: Trace, protocol: type[Replica], options: Options) -> Execution:
-    """Replay ``trace`` exactly. Options that are newer than the trace get their former values.
+    """Replay ``trace`` exactly. The options that it omits get the values that it was recorded with.
 
     Raises ``ConfigError`` at the first step that is impossible or has different effects.
     """
-    implied = trace.with_added_options(protocol).options
+    implied = trace.with_all_options(protocol)[0].options
     former = {name: value for name, value in implied.items() if name not in trace.options}
     execution = _new_execution(trace, protocol, msgspec.structs.replace(options, **former))
     for step in trace.steps:
@@ -82,7 +73,7 @@ def replay(trace: Trace, protocol: type[Replica], options: Options) -> Execution
             )  # fmt: skip
         except NotEnabled as error:
             raise ConfigError(f"step {step.number} does not replay on {trace.protocol}: {error}") from error
-        same_records = trace.is_typed and (step.writes, step.state.disk) == (done.writes, done.state.disk)
+        same_records = (step.writes, step.state.disk) == (done.writes, done.state.disk)
         for field in ("sent", "written", "committed", "executed", "answered", "replied", "notes", "disk"):
             if same_records and field in ("written", "disk"):
                 continue  # the format of their text may have changed

@@ -64,13 +64,13 @@ class Items(_Array, frozen=True, tag="items"):
 class Record(_Array, frozen=True, tag="record"):
     """A message or another struct. Labels may leave out fields only if it is ``shipped`` with this package.
 
-    ``older_text`` is its text in a trace before version 4, whose fields lack the names of nested structs.
+    ``text`` replaces the text of its fields, if these lack the names of nested structs.
     """
 
     kind: str
     fields: dict[str, Value]
     shipped: bool = False
-    older_text: str = ""
+    text: str = ""
 
 
 class TermVote(_Array, frozen=True, tag="term vote"):

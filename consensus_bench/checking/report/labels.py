@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from consensus_bench.checking.harness.declarations import typed, typed_position
 from consensus_bench.checking.harness.formatting import describe_step, show, show_command, show_instances, show_round
-from consensus_bench.checking.harness.older_traces import older_message
 from consensus_bench.checking.harness.trace import AdminCommand, Envelope, Trace, TraceStep, from_data
 from consensus_bench.checking.harness.trace_state import (
     CHOSEN_BALLOT,
@@ -64,7 +63,7 @@ def full_text(value: Value) -> str:
         case Items():
             return _bracketed(value, [full_text(item) for item in value.items])
         case Record():
-            return value.older_text or _struct_text(value)
+            return value.text or _struct_text(value)
         case TermVote():
             return f"({full_text(value.term)}, {full_text(value.candidate)})"
         case InstanceVote():
@@ -116,8 +115,8 @@ def step_text(step: TraceStep, envelopes: Sequence[Envelope], duplicate: bool) -
 
 
 def message_of(envelope: Envelope) -> Record:
-    """Return the typed message, also of an envelope that does not come from an upgraded trace."""
-    return envelope.typed or older_message(envelope, shipped=True)
+    """Return the typed message. An execution that records no trace keeps only its kind."""
+    return envelope.typed or Record(envelope.kind, {})
 
 
 def commands_in(value: Value) -> Iterator[Command]:

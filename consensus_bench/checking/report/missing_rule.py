@@ -11,7 +11,6 @@ from consensus_bench.checking.attacks.attack import Attack
 from consensus_bench.checking.attacks.explored import Explored, same_schedule
 from consensus_bench.checking.attacks.scheduled import Scheduled
 from consensus_bench.checking.harness.execution import length_of
-from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.checking.report.labels import command_label, label_of
 from consensus_bench.contract import ConfigError
@@ -109,7 +108,6 @@ def _difference(mine: _Effects, other: _Effects) -> str:
 
 def _effects(trace: Trace) -> list[_Effects]:
     """Return an entry per numbered step, which includes the self-addressed messages that follow it."""
-    trace = upgraded(trace)
     found: list[_Effects] = []
     for step in trace.steps:
         if length_of([step]):

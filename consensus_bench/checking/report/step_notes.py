@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Committed, Trace, TraceStep
 from consensus_bench.checking.harness.trace_state import DiskRecord, ReplicaState
 from consensus_bench.checking.report.labels import (
@@ -46,7 +45,7 @@ def event_notes(trace: Trace, step: TraceStep) -> list[Line]:
     if step.kind == "crash":
         lines = lines_of(["crash"], LOST)
     elif step.kind == "restart":
-        lines = lines_of(["restart"], INK) + lines_of(unreadable(step.damage, upgraded(trace).decides == "graph"), LOST)
+        lines = lines_of(["restart"], INK) + lines_of(unreadable(step.damage, trace.decides == "graph"), LOST)
     elif step.kind == "timer":
         lines = lines_of([f"{timer_label(step.timer)} timeout"], INK)
     elif step.order is not None:
@@ -68,9 +67,6 @@ def conflicts(trace: Trace, step: TraceStep, commit: Committed) -> bool:
 
 def state_notes(trace: Trace, step: TraceStep) -> list[Line]:
     """Describe the state that a step writes to disk, keeps only in memory, loses or recovers."""
-    if not trace.is_typed:
-        trace = upgraded(trace)
-        step = trace.steps[step.number - 1]
     history = [other for other in trace.steps[: step.number - 1] if other.replica == step.replica]
     before = next((other.state for other in reversed(history) if other.kind != "crash"), ReplicaState())
     terms = has_terms(trace)

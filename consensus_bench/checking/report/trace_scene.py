@@ -11,7 +11,6 @@ from typing import Final
 
 from consensus_bench.checking.attacks.attack import steps_of
 from consensus_bench.checking.harness.formatting import show_detail
-from consensus_bench.checking.harness.older_traces import upgraded
 from consensus_bench.checking.harness.trace import Committed, Trace, TraceStep, Violation
 from consensus_bench.checking.harness.trace_state import CommandValue, LogPosition, ReplicaState
 from consensus_bench.checking.report.labels import (
@@ -58,7 +57,7 @@ def trace_scene(
     Steps are numbered as in the text of a trace: a restart or a self-addressed message joins the preceding step.
     ``in_flight`` holds the numbers of the envelopes that may still arrive after the last step.
     """
-    panel = _Narrator(upgraded(trace)).panel(in_flight)
+    panel = _Narrator(trace).panel(in_flight)
     panel.story = [Passage(each.first, each.last, each.text) for each in map(steps_of, story) if each]
     return Scene(title or display_name(trace.protocol.rpartition(":")[2]), "step", [panel], subtitle)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from itertools import combinations
 from pathlib import Path
@@ -14,8 +15,8 @@ from matplotlib.backends.backend_agg import FigureCanvasAgg
 from consensus_bench.checking.explorer.chain import draw_chain
 from consensus_bench.checking.explorer.repetition import Repetition
 from consensus_bench.checking.harness.formatting import show
-from consensus_bench.checking.harness.older_traces import readable
 from consensus_bench.checking.harness.trace import Committed, Envelope, Trace, TraceStep, Violation, read_trace
+from consensus_bench.checking.harness.trace_state import Record
 from consensus_bench.checking.report import soak
 from consensus_bench.checking.report.attacks import step_descriptions
 from consensus_bench.checking.report.labels import label_of
@@ -24,6 +25,9 @@ from consensus_bench.checking.report.repetition import repetition_figure
 from consensus_bench.checking.report.spacetime import space_time, write_space_time
 from consensus_bench.checking.soak.run import Recording, Verdict
 from consensus_bench.contract import Command
+from consensus_bench.migrations.trace_text import readable
+from consensus_bench.migrations.trace_values import typed_record
+from consensus_bench.migrations.traces import migrate_trace
 from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.epaxos.repair.repair import FENCE_STRIDE
@@ -37,7 +41,13 @@ SENTINEL = re.compile(r"\d{10}|(?<!\w)-1\b|\bNone\b|Command\(|promised 0\.")
 
 
 def envelope(number: int, step: int, source: int, to: int, kind: str, **fields: Any) -> Envelope:
-    return Envelope(number=number, step=step, source=source, to=to, kind=kind, fields=fields, text=kind)
+    record = msgspec.convert(typed_record(kind, fields, shipped=True, text=kind), Record)
+    return Envelope(number=number, step=step, source=source, to=to, kind=kind, fields=fields, text=kind, typed=record)
+
+
+def typed(trace: Trace) -> Trace:
+    """Infer the typed values from the text."""
+    return msgspec.convert(migrate_trace(json.loads(msgspec.json.encode(trace)), lambda *_: True), Trace)
 
 
 def trace() -> Trace:
@@ -63,10 +73,10 @@ def trace() -> Trace:
         envelope(2, 3, 0, 1, "Promise", ballot=[1, 1], accepted_ballot=[0, 0], accepted=None),
         envelope(3, 6, 1, 2, "Accept", ballot=[1, 1], command=command),
     ]
-    return Trace(
+    return typed(Trace(
         protocol="basic-paxos", replicas=3, length=7, messages=tuple(messages), steps=tuple(steps),
         violation=Violation(property="agreement", detail="replica 1 commits 5, replica 2 commits 7"),
-    )  # fmt: skip
+    ))  # fmt: skip
 
 
 def texts(figure: Any) -> list[Any]:
@@ -116,7 +126,9 @@ def test_a_crowded_diagram_grows_until_every_label_fits() -> None:
     messages = [envelope(n, 1, 0, 1, "Wide", payload="WWWWWWWW " * 6) for n in range(1, 9)]
     steps = [TraceStep(number=1, kind="timer", replica=0, text="", timer="$tick$")]
     steps += [TraceStep(number=n + 1, kind="deliver", replica=1, text="", message=n) for n in range(1, 9)]
-    figure = space_time(Trace(protocol="any", replicas=2, length=9, messages=tuple(messages), steps=tuple(steps)))
+    figure = space_time(
+        typed(Trace(protocol="any", replicas=2, length=9, messages=tuple(messages), steps=tuple(steps)))
+    )
     assert_legible(figure)
     assert sum(label.startswith("Wide") for label in labels(figure)) == 8
 

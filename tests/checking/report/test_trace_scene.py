@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import msgspec
 import pytest
+from checking_helpers import as_version_2
 from click.testing import CliRunner
 
 import consensus_bench
@@ -70,8 +71,8 @@ def test_figure_8_marks_both_commits_of_the_disputed_position():
      ("committed entry 10 is overwritten (commit index 12)", "10"), ("two leaders in term 3", "")],
 )  # fmt: skip
 def test_the_position_that_the_violation_of_an_older_trace_names_is_disputed(detail, position):
-    older = msgspec.structs.replace(correct_run("raft"), version=2, decides=msgspec.UNSET)
-    trace = msgspec.structs.replace(older, violation=Violation(property="durability", detail=detail))
+    violation = Violation(property="durability", detail=detail)
+    trace = as_version_2(msgspec.structs.replace(correct_run("raft"), violation=violation))
     assert trace_scene(trace).panels[0].disputed == position
 
 

@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from msgspec import UNSET
+from checking_helpers import as_version_2
+from msgspec import convert
 from msgspec.structs import replace
 
 import consensus_bench
@@ -15,10 +16,9 @@ from consensus_bench.checking.harness import execution, formatting
 from consensus_bench.checking.harness.declarations import StateReader, typed, typed_struct
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.lesson import correct_run
-from consensus_bench.checking.harness.older_traces import older_record, upgraded
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Envelope, read_trace, write_trace
-from consensus_bench.checking.harness.trace_state import InstanceValue
+from consensus_bench.checking.harness.trace_state import DiskRecord, InstanceValue
 from consensus_bench.checking.report.attacks import step_descriptions
 from consensus_bench.checking.report.labels import label_of, record_label, value_label
 from consensus_bench.checking.report.repetition import _Row
@@ -26,6 +26,7 @@ from consensus_bench.checking.report.step_notes import event_notes, state_notes
 from consensus_bench.checking.report.trace_scene import trace_scene
 from consensus_bench.contract import CORRUPT, LOST, Ballot, Cluster, Command, ConfigError, Message
 from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.migrations.trace_text import disk_record
 from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.epaxos.repair.repair import FENCE_STRIDE
 from consensus_bench.protocols.multi_paxos.core import Fetch, Prepare
@@ -95,7 +96,7 @@ def recorded(path):
 
 def drawn(trace):
     """Return what the player and the static diagram show, except the sentence of the violation."""
-    [panel], trace = trace_scene(trace).panels, upgraded(trace)
+    [panel] = trace_scene(trace).panels
     notes = [event_notes(trace, step) + state_notes(trace, step) for step in trace.steps]
     return replace(panel, violation=""), notes, [*map(label_of, trace.messages)], step_descriptions(trace)
 
@@ -139,13 +140,13 @@ def test_a_livelock_diagram_hides_no_field_of_a_users_message(own_trace):
 
 
 def test_an_older_trace_of_a_users_protocol_keeps_every_field(own_trace):
-    older = upgraded(replace(own_trace, version=2, decides=UNSET))
+    older = as_version_2(own_trace)
     assert label_of(older.messages[0]) == "Offer epoch [3, 1] voters [1, 2] first 7 x=5"
 
 
 def test_an_older_trace_of_a_subclass_has_the_labels_of_the_shipped_protocol():
     trace = read_trace(TRACES / "raft-figure-8.json")
-    older = replace(trace, version=2, decides=UNSET, protocol="gone.py:Mine")
+    older = as_version_2(replace(trace, protocol="gone.py:Mine"))
     assert drawn(older)[2] == drawn(trace)[2]
 
 
@@ -211,7 +212,7 @@ WRITE = Command(0, 1, "swap", "x", 1)
 )  # fmt: skip
 def test_a_shipped_disk_record_has_one_label_as_a_value_and_as_older_text(protocol, key, value, expected):
     record = StateReader(find_protocol(protocol)).record(key, value)
-    older = older_record(f"{formatting.show(key)} = {formatting.show(value)}")
+    older = convert(disk_record(f"{formatting.show(key)} = {formatting.show(value)}"), DiskRecord)
     assert (record_label(record), record_label(older)) == (expected, expected)
 
 
@@ -255,7 +256,7 @@ def test_another_format_of_values_changes_no_diagram_and_no_replay(name, tmp_pat
 def test_the_text_of_an_older_trace_gives_the_same_diagram(path, monkeypatch):
     monkeypatch.chdir(ROOT)
     trace = recorded(path)
-    older = replace(trace, version=2, decides=UNSET, violation=replace(trace.violation, position=None))
+    older = as_version_2(replace(trace, violation=replace(trace.violation, position=None)))
     assert drawn(older)[:3] == drawn(trace)[:3]
 
 

@@ -215,7 +215,7 @@ def test_earlier_scenarios_keep_their_reaction_to_stalls(text, enabled, label, t
     )
     [entry] = prepare(load_scenario(path)).entries
     assert [getattr(entry.all_options(3), name) for name in STALL_OPTIONS] == [enabled] * 3
-    assert entry.all_options(3).whole_ticks == (text in ("version = 5", "version = 6"))
+    assert entry.all_options(3).whole_ticks == text.startswith(("version = 5", "version = 6"))
 
 
 def test_earlier_traces_keep_their_behaviour(tmp_path):
