@@ -44,10 +44,10 @@ def kept_warnings() -> Iterator[list[str]]:
         _KEPT.reset(token)
 
 
-def warn_and_keep(message: str) -> None:
-    """Like ``warn_once``, for a warning that the run's folder must repeat."""
+def warn_and_keep(message: str, kept: str = "") -> None:
+    """Like ``warn_once``, for a warning that the run's folder must repeat, if need be in the form ``kept``."""
     warn_once(str(message))
-    _KEPT.get([]).append(message)
+    _KEPT.get([]).append(kept or message)
 
 
 @cache

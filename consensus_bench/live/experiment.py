@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.contract.input_records import relative_name
 from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison.scorecard import write_scorecard
@@ -32,6 +33,7 @@ from consensus_bench.experiments.runs.provenance import code_hash, code_state_of
 from consensus_bench.experiments.runs.run_folder import DEVIATION_FILE, FAILOVER_FILES, Done, Interrupted, run_in_folder
 from consensus_bench.experiments.runs.runner import Progress, cores, load_results, silent
 from consensus_bench.experiments.runs.tables import write_csv, write_tables
+from consensus_bench.experiments.runs.used_inputs import UsedInputs
 from consensus_bench.live.deviation import COLUMNS, deviations
 from consensus_bench.live.etcd.binary import Binary
 from consensus_bench.live.run import LiveRun
@@ -70,7 +72,8 @@ def run_live(live: LiveSetup, progress: Progress = silent) -> RunOutcome:
     kind, files = (TrialResult, FAILOVER_FILES) if isinstance(scenario, Failover) else (Result, comparison.FILES)
     outputs = [*files, DEVIATION_FILE, *(f"{SIMULATED}/{name}" for name in (*files, "manifest.json"))]
     run_all = partial(_run_all, live, progress)
-    return result_in(run_in_folder(scenario.name, identity, code, kind, run_all, scenario.out, outputs))
+    inputs = UsedInputs.of(live.simulated)
+    return result_in(run_in_folder(scenario.name, identity, code, kind, run_all, scenario.out, outputs, inputs=inputs))
 
 
 def _run_all(live: LiveSetup, progress: Progress, parts: Checkpoints[Any]) -> Done:
@@ -92,7 +95,7 @@ def _run_all(live: LiveSetup, progress: Progress, parts: Checkpoints[Any]) -> Do
         path.name.removesuffix(_LOAD_SUFFIX): msgspec.msgpack.decode(path.read_bytes())
         for path in sorted(parts.path.glob(f"*{_LOAD_SUFFIX}"))
     }
-    command = _command(live) + (f" --etcd {quoted(live.etcd_path)}" if live.etcd_path else "")
+    command = _command(live) + (f" --etcd {quoted(relative_name(live.etcd_path))}" if live.etcd_path else "")
     done.manifest.update(
         command=command,
         violations=[msgspec.structs.replace(violation, replay=command) for violation in done.manifest["violations"]],

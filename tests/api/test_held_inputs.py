@@ -16,7 +16,7 @@ from consensus_bench import ConfigError, load_topology
 from consensus_bench.api.held_inputs import with_held_inputs
 from consensus_bench.api.keywords import plain
 from consensus_bench.api.scenarios import Source, read_scenario
-from consensus_bench.experiments.config.held_tables import with_table_labels
+from consensus_bench.experiments.config.input_names import with_input_labels
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.runs.user_processes import process_spec
@@ -220,7 +220,7 @@ def test_a_topology_keeps_its_directions_and_statistics():
 def test_each_setting_numbers_its_own_tables(rtt):
     trace = pd.DataFrame({"time_s": [0, 1], "operation": "put", "key": "k"})
     vary = {"topology": [rtt, 2 * rtt], "workload": [trace, trace.head(1)]}
-    found = with_table_labels(with_held_inputs({"topology": 3 * rtt, "vary": vary})["vary"])
+    found = with_input_labels(with_held_inputs({"topology": 3 * rtt, "vary": vary})["vary"])
     assert found == {key: ["table 1", "table 2"] for key in vary}
 
 

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract.errors import ConfigError, did_you_mean, readable_error
 from consensus_bench.contract.shell import quoted
-from consensus_bench.experiments.config.portable_paths import with_portable_paths
+from consensus_bench.experiments.config.input_names import with_forward_slashes
 from consensus_bench.migrations.nested import dotted
 from consensus_bench.migrations.removed import removal
 
@@ -221,7 +221,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     def of(cls, data: Mapping[str, Any], where: str = "") -> Self:
         """Build and validate the settings from ``data`` in its stored form. ``where`` prefixes every error message."""
         try:
-            return cls.from_values(with_portable_paths(data))
+            return cls.from_values(with_forward_slashes(data))
         except (msgspec.ValidationError, ConfigError) as error:
             text = str(error) if isinstance(error, ConfigError) else readable_error(error)
             kind = _UnknownKey if isinstance(error, _UnknownKey) else ConfigError

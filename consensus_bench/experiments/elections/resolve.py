@@ -135,7 +135,7 @@ def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...],
     if e.one_way is not None:
         raise ConfigError(f"--one-way {e.one_way}: give either this or --topology and --sites")
     zone_rtt_ms = ZONE_RTT_MS if e.zone_rtt_ms is None else e.zone_rtt_ms
-    topology = load_topology(e.topology or DEFAULT_TOPOLOGY, zone_rtt_ms, e.table)
+    topology = load_topology(e.topology or DEFAULT_TOPOLOGY, zone_rtt_ms, e.table).for_folder()
     if not e.sites:
         raise ConfigError(f"--topology {topology.name}: give --sites too, one for each server")
     sites, _ = resolve_sites(topology, e.sites)

@@ -3,89 +3,100 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from itertools import zip_longest
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, TypeAlias
 
-from consensus_bench.contract import ConfigError
+from consensus_bench.contract.input_records import INDEX, at_place, read_records
 from consensus_bench.experiments.config.fields import table_at
-from consensus_bench.experiments.config.input_copies import Input, checksum_of, copy_of, inputs_in, record_of
+from consensus_bench.experiments.config.input_names import Input, inputs_in
+from consensus_bench.experiments.config.saved_inputs import saved_checksum
 from consensus_bench.experiments.runs.checkpoints import read_manifest
-from consensus_bench.tabular.files import read_text
+from consensus_bench.inputs.workloads.records import recorded_trace
+from consensus_bench.inputs.workloads.trace_file import NO_SIZE, TraceFile
+from consensus_bench.simulation.operations import KINDS
+from consensus_bench.topology import topology_names
 
 _Difference: TypeAlias = tuple[str, Any, Any]
 """Where two inputs differ, and their values there."""
-_CONTEXT: Final = 40
-"""How many characters of a line are shown on each side of its first difference."""
 
 
 def changed_inputs(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
-    """Map each such input, as in ``workload.content (trace.csv, line 2)``, to its first differing values."""
+    """Map each such input, as in ``workload.content (trace.csv, request 2)``, to its first differing values."""
     old, new = (read_manifest(folder) or {} for folder in (before, after))
-    later = {each.as_given(): each for each in inputs_in(table_at(new, "scenario"))}
+    later = {each.given: each for each in inputs_in(table_at(new, "scenario"))}
 
     found = {}
-    for earlier in inputs_in(table_at(old, "scenario")):
-        given = earlier.as_given()
-        if given not in later or not earlier.paths():
+    for each in inputs_in(table_at(old, "scenario")):
+        if each.given not in later or each.name in topology_names():
             continue
-        old_files = _records(earlier, before)
-        new_files = _records(later[given], after)
-        in_files = [*_in_files(old_files, new_files)]
-        is_unchanged = old_files and new_files and not in_files
-        differences = [] if is_unchanged else [*_in_manifests(given, old, new, has_copies=bool(in_files)), *in_files]
+        a = saved_checksum(each, before) or _trace_checksum(each, old)
+        b = saved_checksum(later[each.given], after) or _trace_checksum(each, new)
+        if a and a == b:
+            continue
+
+        differences = [*_in_manifests(each, old, new), *_in_records(each, before, after)]
+        if a and b:
+            differences.append(("SHA-256", a[:12], b[:12]))
         if differences:
-            where, a, b = differences[0]
-            found[f"{given.kind}.content ({given.name}, {where})"] = (a, b)
+            where, first, second = differences[0]
+            found[f"{each.kind}.content ({each.given}, {where})"] = (first, second)
     return found
 
 
-def _records(given: Input, folder: Path) -> dict[str, Path]:
-    """Return what ``folder`` keeps of an input. The files of a folder of pings have their names as keys."""
-    for path in given.paths():
-        if record := record_of(path, folder):
-            return {"": record}
-        if copy_of(path, folder).is_dir():
-            return {f"{file.name}, ": file for file in sorted(copy_of(path, folder).iterdir()) if file.is_file()}
-    return {}
+def _trace_checksum(each: Input, manifest: Mapping[str, Any]) -> str:
+    return str(table_at(manifest, "trace").get("sha256", "")) if each.kind == "workload" else ""
 
 
-def _in_files(old: Mapping[str, Path], new: Mapping[str, Path]) -> Iterator[_Difference]:
-    for name in (name for name in old if name in new):
-        a, b = checksum_of(old[name]), checksum_of(new[name])
-        if a != b:
-            where, a, b = _first_line(old[name], new[name]) or ("SHA-256", a[:12], b[:12])
-            yield name + where, a, b
+def _in_records(each: Input, before: Path, after: Path) -> Iterator[_Difference]:
+    """Compare what the file gave where both runs read it with the same options."""
+    old, new = (read_records(folder).get(each.given) for folder in (before, after))
+    pairs = [(a, b) for a in old.readings for b in new.readings if a.options == b.options] if old and new else []
+    for a, b in pairs:
+        if "requests" in a.values and "requests" in b.values:
+            names = [at_place(folder / INDEX, each.given) for folder in (before, after)]
+            yield from _in_requests(recorded_trace(names[0], a.values), recorded_trace(names[1], b.values))
+        elif each.kind == "topology":
+            yield from _in_values(_recorded_times(a.values), _recorded_times(b.values))
+        else:
+            yield from _in_values(a.values, b.values)
 
 
-def _first_line(old: Path, new: Path) -> _Difference | None:
-    """Return the first line that differs, unless a file is no text or only a checksum."""
-    if ".sha256" in (old.suffix, new.suffix):
-        return None
-    with suppress(ConfigError):
-        pairs = zip_longest(read_text(old).splitlines(), read_text(new).splitlines(), fillvalue="")
-        for number, (a, b) in enumerate(pairs, 1):
-            if a != b:
-                common = next(column for column, (x, y) in enumerate(zip_longest(a, b)) if x != y)
-                shown = slice(max(0, common - _CONTEXT), common + _CONTEXT)
-                return f"line {number}", a[shown], b[shown]
-    return None
+def _in_values(old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[_Difference]:
+    return ((key, value, new[key]) for key, value in old.items() if new.get(key, value) != value)
 
 
-def _in_manifests(
-    given: Input, old: Mapping[str, Any], new: Mapping[str, Any], *, has_copies: bool
-) -> Iterator[_Difference]:
-    """Compare what the runs recorded of their main inputs. Up to release 0.16.0, a folder has nothing else."""
-    a, b = (table_at(each, "scenario") for each in (old, new))
-    is_read_alike = all(a.get(key) == b.get(key) for key in ("table", "zone_rtt_ms"))
-    if given.kind == "topology" and is_read_alike:
-        later = _round_trips(new)
-        yield from ((link, ms, later[link]) for link, ms in _round_trips(old).items() if later.get(link, ms) != ms)
+def _in_requests(old: TraceFile, new: TraceFile) -> Iterator[_Difference]:
+    count = min(len(old.rows), len(new.rows))
+    differs = old.rows[:count] != new.rows[:count]
+    for missing in (old.missing, new.missing):
+        differs &= True if missing is None else ~missing[:count]
+    if differs.any():
+        first = int(differs.argmax())
+        yield f"request {first + 1}", _request(old, first), _request(new, first)
+    elif len(old.rows) != len(new.rows):
+        yield "requests", len(old.rows), len(new.rows)
 
-    digests = [table_at(each, "trace").get("sha256", "")[:12] for each in (old, new)]
-    if given.kind == "workload" and not has_copies and all(digests) and digests[0] != digests[1]:
-        yield "SHA-256", digests[0], digests[1]
+
+def _request(trace: TraceFile, number: int) -> str:
+    time_ns, key, size, kind = trace.rows[number].tolist()
+    return f"{KINDS[kind]} key {key} at {time_ns / 1e6:.12g} ms" + ("" if size == NO_SIZE else f", {size} bytes")
+
+
+def _recorded_times(values: Mapping[str, Any]) -> dict[str, float]:
+    sites = values["sites"]
+    return {
+        f"{statistic} in ms from {source} to {sites[int(number)]}": ms
+        for statistic, matrix in zip(values["columns"], values["ms"], strict=True)
+        for source, row in zip(sites, matrix, strict=True)
+        for number, ms in row.items()
+    }
+
+
+def _in_manifests(each: Input, old: Mapping[str, Any], new: Mapping[str, Any]) -> Iterator[_Difference]:
+    """Compare the round trips between the sites in use, which matter most."""
+    a, b = (table_at(manifest, "scenario") for manifest in (old, new))
+    if each.kind == "topology" and all(a.get(key) == b.get(key) for key in ("table", "zone_rtt_ms")):
+        yield from _in_values(_round_trips(old), _round_trips(new))
 
 
 def _round_trips(manifest: Mapping[str, Any]) -> dict[str, float | None]:

@@ -19,6 +19,7 @@ from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome,
 from consensus_bench.experiments.runs.provenance import code_state
 from consensus_bench.experiments.runs.run_folder import Done, run_in_folder
 from consensus_bench.experiments.runs.runner import Progress, T, Work, execute
+from consensus_bench.experiments.runs.used_inputs import UsedInputs
 
 Notify: TypeAlias = Callable[[str], None] | None
 """Receives messages about the size of an experiment."""
@@ -95,5 +96,8 @@ def run_scenario(
         return ("clients" in chosen) == ("clients" in scenario.chosen)
 
     code = code_state(setup)
-    found = run_in_folder(scenario.name, identity, code, result_type, save_and_do, scenario.out, files, may_reuse)
+    inputs = UsedInputs.of(setup)
+    found = run_in_folder(
+        scenario.name, identity, code, result_type, save_and_do, scenario.out, files, may_reuse, inputs
+    )
     return result_in(found)

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.contract.input_records import given_name
 from consensus_bench.experiments.config.catalogue import about, fault_meanings
 from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings, warn_of_tiny_timeouts
@@ -278,7 +279,10 @@ def _topology_settings(topology: Topology) -> dict[str, Any]:
 
 
 def _workload_settings(setup: Setup) -> dict[str, Any]:
-    settings = {"workload": msgspec.to_builtins(setup.workload), **trace_manifest(setup)}
+    settings = {
+        "workload": msgspec.to_builtins(setup.workload) | {"name": given_name(setup.workload.name)},
+        **trace_manifest(setup),
+    }
     if setup.reading:
         settings["workload_reading"] = setup.reading
     return settings

@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
+from consensus_bench.contract.input_records import Quoting, given_name, without_quotes
 from consensus_bench.inputs.notices import note_reading, warn_and_keep
 from consensus_bench.inputs.workloads.sources import ycsb_of
 from consensus_bench.inputs.workloads.trace_replay import Replay
@@ -28,12 +29,15 @@ def collected_readings() -> Iterator[dict[str, None]]:
 def announce_reading(workload: Workload, replay: Replay | None, client_sites: int) -> tuple[str, ...]:
     """Log how the file of ``workload`` was read, and return the same lines for the manifest. A preset has none."""
     notes, warnings = (replay.reading, replay.warnings) if replay else _ycsb_reading(workload, client_sites)
-    lines = [f"{workload.name}: {'; '.join(notes)}"] if notes else []
+    name = given_name(workload.name)
     if notes:
-        note_reading(workload.name, "; ".join(notes))
+        note_reading(name, "; ".join(notes))
     for warning in warnings:
-        warn_and_keep(f"{workload.name}: {warning}")
-        lines.append(f"Warning: {workload.name}: {warning}")
+        [kept] = without_quotes([warning])
+        warn_and_keep(f"{name}: {warning}", f"{name}: {kept}")
+
+    lines = [f"{name}: {'; '.join(without_quotes(notes))}"] if notes else []
+    lines += [f"Warning: {name}: {warning}" for warning in without_quotes(warnings)]
     _COLLECTED.get({}).update(dict.fromkeys(lines))
     return tuple(lines)
 
@@ -44,7 +48,7 @@ def _ycsb_reading(workload: Workload, sites: int) -> tuple[list[str], list[str]]
         return [], []
     in_file, ignored = found
 
-    notes = []
+    notes: list[str] = []
     warnings = []
     if not workload.rate:
         source = "threadcount" if workload.clients == in_file.clients else "--clients"
@@ -63,5 +67,5 @@ def _ycsb_reading(workload: Workload, sites: int) -> tuple[list[str], list[str]]
     if workload.skew != in_file.skew and workload.keys in ("scrambled", "latest"):
         notes.append(f"the scenario's Zipfian constant {workload.skew:g} replaces the file's {in_file.skew:g}")
     if ignored:
-        notes.append(f"ignored YCSB properties: {', '.join(ignored)}")
+        notes.append(Quoting(f"ignored YCSB properties: {', '.join(ignored)}", "some YCSB properties are ignored"))
     return notes, warnings

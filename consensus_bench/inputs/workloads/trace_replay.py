@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.input_records import NotRecorded, Quoting, given_name
 from consensus_bench.inputs.notices import Doubt, warn_and_keep
 from consensus_bench.inputs.workloads.sources import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
 from consensus_bench.inputs.workloads.trace_file import NO_SIZE, TraceFile
@@ -41,6 +42,8 @@ class _Timed(Protocol):
     def duration(self) -> float: ...
     @property
     def warmup(self) -> float: ...
+    @property
+    def varies_load(self) -> bool: ...
 
 
 class Replay(NamedTuple):
@@ -55,6 +58,8 @@ class Replay(NamedTuple):
     """The rows for sweeps and throughput searches, which cycle through them and generate their own arrival times."""
     file_rows: int
     file_digest: str
+    replayed: bytes
+    """A bit for each row of the file, which is set if a run of the scenario can replay it."""
     reading: tuple[str, ...] = ()
     """How the file was read."""
     warnings: tuple[str, ...] = ()
@@ -121,9 +126,10 @@ def plan_replay(
 
     trace = trace_of(workload)
     targets = [_client_sites_named(name, topology, client_sites) for name in trace.sites]
-    warnings = []
+    warnings: list[str] = []
     if trace.sites and "site" in trace.loose and not _are_the_client_sites(targets, client_sites):
-        warnings.append(f"column {trace.loose['site']!r} does not hold the client sites, so it is not used; {_RENAME}")
+        unused = f"does not hold the client sites, so it is not used; {_RENAME}"
+        warnings.append(Quoting(f"column {trace.loose['site']!r} {unused}", f"a column {unused}"))
         workload = with_layout(workload, site_column=NONE)
         trace = trace_of(workload)
         targets = []
@@ -137,7 +143,7 @@ def plan_replay(
         targets = [tuple(client_sites)]
 
     measured_s = scenario.duration - scenario.warmup
-    replay = _replay(trace, workload, tuple(client_sites), tuple(targets), measured_s, loads)
+    replay = _replay(trace, workload, tuple(client_sites), tuple(targets), measured_s, loads, scenario.varies_load)
 
     noun = "operations" if replay.file_rows > 1 else "operation"
     summary = f"{replay.file_rows:,} {noun} in {trace.seconds:,.6g} s"
@@ -147,7 +153,7 @@ def plan_replay(
         tolerated_idle_s = 0.02 * measured_s  # lowers the throughput by at most 2 %
         if scenario.duration > end_s + tolerated_idle_s:
             ends = f"ends at {end_s:g} s, but throughput is averaged until {scenario.duration:g} s"
-            warn_and_keep(Doubt(f"{workload.name} {ends}", f"The trace {ends}."))
+            warn_and_keep(Doubt(f"{given_name(workload.name)} {ends}", f"The trace {ends}."))
     return replay._replace(reading=(summary, *trace.assumptions), warnings=(*trace.warnings, *warnings))
 
 
@@ -178,10 +184,11 @@ def _are_the_client_sites(targets: Sequence[tuple[str, ...]], client_sites: Sequ
 
 def _site_column_hints(trace: TraceFile, topology: Topology) -> list[str]:
     """A warning for each unused column of ``trace`` that holds only names of sites."""
-    hints = []
+    hints: list[str] = []
     for label, names in trace.labels.items():
         if all(_is_site(topology, name) for name in names):
-            hints.append(f"column {label!r} holds sites; if the clients are there, add {flag('site_column', 'COLUMN')}")
+            hint = f"holds sites; if the clients are there, add {flag('site_column', 'COLUMN')}"
+            hints.append(Quoting(f"column {label!r} {hint}", f"a column {hint}"))
     return hints
 
 
@@ -193,6 +200,7 @@ def _replay(
     targets: tuple[tuple[str, ...], ...],
     seconds: float,
     loads: tuple[float, ...],
+    varies_load: bool,
 ) -> Replay:
     """Build the replay. Rows from the trace's site ``i`` are assigned round-robin to the client sites ``targets[i]``.
 
@@ -201,31 +209,52 @@ def _replay(
     import numpy as np
 
     rows = trace.rows.copy()
-    site_of_row = np.empty_like(trace.site_of_row)
     rows["size"][rows["size"] == NO_SIZE] = workload.size
+    by_site = _row_numbers(trace, workload, sites, targets, loads)
+    in_mix = in_main = [numbers[:MIX_ROWS] for numbers in by_site]
+    main = mix = _packed(rows[numbers] for numbers in in_mix)
+    if workload.keys == "trace":
+        times = np.rint(rows["time_ns"] * (replay_seconds(workload) / trace.seconds))
+        in_main = [numbers[times[numbers] < round(seconds * 1e9)] for numbers in by_site]
+        for numbers in in_main:
+            rows["time_ns"][numbers] = times[numbers]
+        main = _packed(rows[numbers] for numbers in in_main)
+        workload = replace(workload, rate=main.rows / seconds)
+
+    replayed = np.zeros(len(rows), bool)
+    replayed[np.concatenate([*in_main, *(in_mix if varies_load else ())])] = True
+    if trace.missing is not None and (trace.missing & replayed).any():
+        raise NotRecorded.of(workload.name, f"the {(~trace.missing).sum():,} requests that it replayed")
+
+    kinds = rows["kind"][np.concatenate(in_main)]
+    reads, swaps = (float(np.mean(kinds == KIND_CODES[kind])) for kind in ("get", "swap"))
+    workload = replace(workload, reads=reads, swaps=swaps)
+    return Replay(workload, main, mix, len(rows), trace.digest, np.packbits(replayed).tobytes())
+
+
+def _row_numbers(
+    trace: TraceFile,
+    workload: Workload,
+    sites: Sequence[str],
+    targets: Sequence[Sequence[str]],
+    loads: tuple[float, ...],
+) -> list[NDArray[Any]]:
+    """Return the numbers of the rows that each of the client ``sites`` gets."""
+    import numpy as np
+
+    site_of_row = np.empty_like(trace.site_of_row)
     for number, names in enumerate(targets):
         indexes = np.flatnonzero(trace.site_of_row == number)
         for turn, name in enumerate(names):
             site_of_row[indexes[turn :: len(names)]] = sites.index(name)
     if loads and workload.keys == "trace" and not trace.sites:
-        site_of_row = _turns(loads, len(rows))
+        site_of_row = _turns(loads, len(trace.rows))
 
-    by_site = [rows[site_of_row == number] for number in range(len(sites))]
-    for name, site_rows in zip(sites, by_site, strict=True):
-        if not len(site_rows):
+    by_site = [np.flatnonzero(site_of_row == number) for number in range(len(sites))]
+    for name, numbers in zip(sites, by_site, strict=True):
+        if not len(numbers):
             raise ConfigError(f"{workload.name}: has no operation for the client site {name}; change --client-sites")
-    used = [site_rows[:MIX_ROWS] for site_rows in by_site]
-    main = mix = _packed(used)
-    if workload.keys == "trace":
-        scale = replay_seconds(workload) / trace.seconds
-        used = [site_rows[np.rint(site_rows["time_ns"] * scale) < round(seconds * 1e9)] for site_rows in by_site]
-        for site_rows in used:
-            site_rows["time_ns"] = np.rint(site_rows["time_ns"] * scale)
-        main = _packed(used)
-        workload = replace(workload, rate=main.rows / seconds)
-    kinds = np.concatenate([site_rows["kind"] for site_rows in used])
-    reads, swaps = (float(np.mean(kinds == KIND_CODES[kind])) for kind in ("get", "swap"))
-    return Replay(replace(workload, reads=reads, swaps=swaps), main, mix, len(rows), trace.digest)
+    return by_site
 
 
 def _turns(loads: Sequence[float], rows: int) -> NDArray[Any]:

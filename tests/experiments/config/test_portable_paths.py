@@ -9,7 +9,7 @@ import pytest
 from consensus_bench.api.keywords import plain
 from consensus_bench.api.uncompiled import spec_to_check
 from consensus_bench.contract import files, registry
-from consensus_bench.experiments.config.portable_paths import with_portable_paths
+from consensus_bench.experiments.config.input_names import with_forward_slashes
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.inputs.manual import manual_root, with_installed_examples
 
@@ -40,12 +40,12 @@ def settings_with(file):
 
 @pytest.mark.usefixtures("_windows")
 def test_only_paths_get_forward_slashes():
-    assert with_portable_paths(settings_with(str(PINGS))) == settings_with("C:/my data/pings.csv")
+    assert with_forward_slashes(settings_with(str(PINGS))) == settings_with("C:/my data/pings.csv")
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="a backslash separates folders")
 def test_elsewhere_a_backslash_is_part_of_a_name():
-    assert with_portable_paths(settings_with(r"a\b.csv")) == settings_with(r"a\b.csv")
+    assert with_forward_slashes(settings_with(r"a\b.csv")) == settings_with(r"a\b.csv")
 
 
 @pytest.mark.usefixtures("_windows")

@@ -1,0 +1,94 @@
+"""Stores the replayed requests of a trace in a run folder, with numbered keys, and reads them back."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.input_records import given_name, place_of, record_of, without_quotes
+from consensus_bench.inputs.workloads.trace_file import TraceFile
+from consensus_bench.simulation.workload_trace import ROW_FIELDS
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+_COLUMNS: Final = tuple(name for name, _ in ROW_FIELDS)
+
+
+class _Summary(msgspec.Struct):
+    """What a replay needs besides the table ``requests``."""
+
+    requests: str
+    sites: list[str]
+    mean_size: int | None
+    notes: tuple[str, ...]
+    warnings: tuple[str, ...]
+    loose: list[str]
+    next_ns: int
+    """The arrival time of the first request that was not replayed."""
+    last_ns: int
+
+
+def write_trace(trace: TraceFile, replayed: NDArray[Any], file: Path) -> dict[str, Any]:
+    """Write the ``replayed`` rows of ``trace`` to ``file``, and return the values for its record.
+
+    Any other row keeps only its site, because the number of rows of each site gives the shares of the load.
+    """
+    import pyarrow as pa
+    import pyarrow.parquet as pq
+
+    columns = {name: pa.array(trace.rows[name].copy(), mask=~replayed) for name in _COLUMNS}
+    pq.write_table(pa.table({**columns, "site": trace.site_of_row}), file, compression="zstd")
+
+    times = trace.rows["time_ns"]
+    summary = _Summary(
+        requests=file.name,
+        sites=[*trace.sites],
+        mean_size=trace.mean_size,
+        notes=without_quotes(trace.assumptions),
+        warnings=without_quotes(trace.warnings),
+        loose=[*trace.loose],
+        next_ns=int(times[~replayed].min(initial=times[-1])),
+        last_ns=int(times[-1]),
+    )
+    return msgspec.structs.asdict(summary)
+
+
+def recorded_trace(name: str, values: Mapping[str, Any]) -> TraceFile:
+    """The inverse of ``write_trace``, for a setting that stands for a record with these ``values``."""
+    import numpy as np
+    import pyarrow as pa
+
+    try:
+        summary = msgspec.convert(values, _Summary)
+        table = _read_table(place_of(name).with_name(summary.requests))
+        rows = np.empty(len(table), ROW_FIELDS)
+        for column in _COLUMNS:
+            rows[column] = table[column].fill_null(summary.next_ns if column == "time_ns" else 0).to_numpy()
+        rows["time_ns"][-1] = summary.last_ns
+        site_of_row = table["site"].to_numpy()
+    except (OSError, ValueError, LookupError, pa.ArrowException, msgspec.ValidationError) as error:
+        raise ConfigError(f"{place_of(name)}: the requests of {given_name(name)} cannot be read: {error}") from None
+
+    return TraceFile(
+        rows,
+        site_of_row,
+        dict.fromkeys(summary.sites, given_name(name)),
+        summary.mean_size,
+        record_of(name).sha256,
+        summary.notes,
+        summary.warnings,
+        dict.fromkeys(summary.loose, ""),
+        missing=table["key"].is_null().to_numpy(),
+    )
+
+
+def _read_table(file: Path) -> Any:
+    import pyarrow.parquet as pq
+
+    with pq.ParquetFile(file) as parquet:
+        return parquet.read(use_threads=False)
