@@ -121,4 +121,4 @@ def test_a_saved_workload_does_not_depend_on_its_file(line):
 def test_invalid_values_are_left_to_the_parser(data):
     write("t.csv", PINGS)
     with pytest.raises(ConfigError):
-        prepare(load_scenario(save(recorded_matrix(), **{"topology": "t.csv"} | data)))
+        prepare(load_scenario(save(**{"topology": "t.csv"} | data)))
