@@ -29,6 +29,7 @@ ANYWHERE: Final = "*"
 COLUMNS: Final = ("source", "destination", "usd_per_gb")
 SHIPPED: Final = "prices/aws-2022.csv"
 MAX_WARNINGS: Final = 10
+_AWS_REGION: Final = re.compile(r"\b[a-z]{2}-(?:gov-)?(?:north|south|east|west|central)+-\d")
 _PRICE_WORDS: Final = {"usd", "dollars", "price", "cost", "value"}
 _OTHER_UNIT: Final = re.compile(r"[€£¥]|\b(?:eur|euros?|gbp|chf|jpy|cny|inr|cad|aud|cents?|[kmtp]i? ?b|gi ?b|gbit)\b")
 _UNIT: Final = re.compile(r"(?:US)?\$|USD|(?:/|per) ?GB", re.I)
@@ -57,6 +58,11 @@ class Prices(msgspec.Struct, frozen=True):
         if price is None:
             return _bundled_range(between_zones=origin == target)
         return price, price
+
+
+def is_on_aws(site: str) -> bool:
+    """Whether the site's name has the code of one of AWS' regions, for which the bundled prices can stand in."""
+    return _AWS_REGION.search(site) is not None
 
 
 @cache

@@ -17,9 +17,10 @@ from consensus_bench.contract import ConfigError
     ("command", "hint", "misleading"),
     [
         ("compare --sites us-central1,us-east1,europe-west1", "--topology gcp-2019", "eu-central-1"),
-        ("plan --users Iowa", "--topology gcp-2019", "did you mean"),
+        ("plan --users Iowa", "--topology azure-2026 or gcp-2019", "did you mean"),
         ("compare --topology gcp-2019 --sites us-east-1,us-east1,Iowa", "aws-2025", "did you mean"),
-        ("compare --sites eastus,Ohio,Dublin", "Virginia", "did you mean"),
+        ("compare --sites eastus,Ohio,Dublin", "--topology azure-2026", "did you mean"),
+        ("compare --sites westindia,Ohio,Dublin", "Mumbai", "did you mean"),
         ("compare --sites Tokio,Ohio,Dublin", "'Tokyo'", "--topology"),
         ("compare --replicas 3", "--sites", "--reads"),
         ("study --replicas 3", "--vary replicas=", "--reads"),

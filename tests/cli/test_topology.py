@@ -35,7 +35,7 @@ def error_message(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture
 
 def test_without_a_name_the_shipped_matrices_are_listed() -> None:
     output = run()
-    for name in ("aws-2020", "aws-2021", "aws-2025", "epaxos-sosp13", "gcp-2019", "paxi-wan"):
+    for name in ("aws-2020", "aws-2021", "aws-2025", "azure-2026", "epaxos-sosp13", "gcp-2019", "paxi-wan"):
         assert name in output
     assert {entry["name"]: len(entry["sites"]) for entry in json.loads(run("--json"))}["aws-2025"] == 33
 

@@ -50,6 +50,8 @@ def test_an_address_that_readers_cannot_open_is_refused(monkeypatch, repository)
 @pytest.mark.parametrize("file", sorted(ROOT.glob("topologies/*.toml")), ids=lambda file: file.stem)
 def test_licensed_data_carries_its_notice(file):
     fields = tomllib.loads(file.read_text(encoding="utf-8"))
-    if fields["licence"] != "published measurements, cited":
+    if fields["licence"] == "CC-BY-4.0":
+        assert all(part in fields["notice"] for part in (" by ", "creativecommons.org/licenses/by/4.0", "Changes:"))
+    elif fields["licence"] != "published measurements, cited":
         assert re.search(r"^Copyright .*\d{4} \w+", fields["notice"], re.MULTILINE)
         assert "this permission notice" in fields["notice"]

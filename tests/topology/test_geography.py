@@ -4,7 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from consensus_bench.topology import Location, distance_km, fibre_floor_ms, load_topology, triangle_violations
+from consensus_bench.topology import (
+    Location,
+    distance_km,
+    fibre_floor_ms,
+    load_topology,
+    topology_names,
+    triangle_violations,
+)
 
 
 def test_distances_on_the_globe() -> None:
@@ -20,7 +27,7 @@ def test_fibre_bound_uses_200_km_per_ms() -> None:
     assert fibre_floor_ms(Location("a", 0, 0), Location("b", 0, 90)) == pytest.approx(100.075, abs=0.001)
 
 
-@pytest.mark.parametrize("name", ["aws-2025", "aws-2020", "aws-2021", "gcp-2019", "epaxos-sosp13", "paxi-wan"])
+@pytest.mark.parametrize("name", topology_names())
 def test_no_shipped_link_is_faster_than_light(name: str) -> None:
     topology = load_topology(name)
     pairs = [(a, b) for a in topology.sites for b in topology.sites if a != b and topology.is_measured(a, b)]

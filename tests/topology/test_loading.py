@@ -31,7 +31,7 @@ def error_message(name_or_path: str) -> str:
 
 def test_the_shipped_names() -> None:
     aws = ["aws-2020", "aws-2021", "aws-2025", "aws-2025-net"]
-    assert topology_names() == [*aws, "epaxos-sosp13", "gcp-2019", "paxi-wan"]
+    assert topology_names() == [*aws, "azure-2026", "epaxos-sosp13", "gcp-2019", "paxi-wan"]
 
 
 @pytest.mark.parametrize("name", topology_names())

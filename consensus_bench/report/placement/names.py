@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from consensus_bench.contract.text import joined
 from consensus_bench.experiments.placement.results import Plan, Traffic
 from consensus_bench.experiments.placement.system_settings import SYSTEMS
 from consensus_bench.report.common.formatting import display_name, seconds
-from consensus_bench.report.common.notes import Note
+from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.topology import Topology
 from consensus_bench.topology.placement import Deployment, region_of
 from consensus_bench.topology.prices import Prices
@@ -78,14 +78,22 @@ def span(ends: Iterable[str]) -> str:
     return " to ".join(dict.fromkeys(ends))
 
 
-def missing_prices(traffic: Iterable[Traffic], prices: Prices) -> list[str]:
+def missing_prices(traffic: Sequence[Traffic], prices: Prices) -> list[str]:
     """Say which flows of ``traffic`` have no price, if any."""
     missing = {_flow(prices, *flow) for each in traffic for flow in each.unpriced(prices)}
     if not missing:
         return []
-    return [
-        Note(f"No price for traffic {joined(sorted(missing))}: the range of AWS' prices stands in.", "see --prices.")
-    ]
+    lack = f"No price for traffic {joined(sorted(missing))}"
+    if has_cost(traffic, prices):
+        return [Note(f"{lack}: the range of AWS' prices stands in.", "see --prices.")]
+    is_partly_priced = any(each.known_cost_usd(prices) for each in traffic)
+    reason = lack if is_partly_priced else "These sites have no prices"
+    return [condition(f"{reason}, so no cost is given.", "see --prices.")]
+
+
+def has_cost(traffic: Iterable[Traffic], prices: Prices) -> bool:
+    """Whether any of ``traffic`` has a cost to print."""
+    return any(each.cost_range_usd(prices) for each in traffic)
 
 
 def _flow(prices: Prices, origin: str, target: str) -> str:
