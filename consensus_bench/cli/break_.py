@@ -80,12 +80,14 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, mo
 
 
 def _serve(name: str | None) -> int:
-    from consensus_bench.checking.game.server import GameServer
+    from consensus_bench.checking.game.server import PORT, GameServer
     from consensus_bench.checking.game.stages import FIRST_STAGE, stage_of
 
     stage = stage_of(name or FIRST_STAGE)
-    with GameServer(stage, name=name) as server, suppress(KeyboardInterrupt):
+    with GameServer(stage, PORT, name=name) as server, suppress(KeyboardInterrupt):
         click.echo(f"Open http://127.0.0.1:{server.server_port}/#{stage.name} to play. Ctrl-C stops the server.")
+        if server.server_port != PORT:
+            click.echo(f"Port {PORT} is taken, so bookmarks and won levels from there do not carry over.")
         server.serve_forever()
     return 0
 

@@ -127,7 +127,8 @@ ATTACKS: Final = (
         level=Level(
             number=2, title="Own value",
             situation="This Paxos always proposes its client's value, whatever the promises report.",
-            idea="Get x=1 chosen, then let R1 run both phases with an acceptor that has not heard Decided.",
+            idea="Get one value chosen, then let another proposer run both phases with an acceptor that has not heard "
+            "Decided.",
             lesson="If a value is chosen, some promise reports it, because majorities overlap. Every later ballot "
             "repeats it, so the proposer must adopt the value with the highest ballot.",
             solution="request 0 x=1; request 1 x=2; deliver 0 2 Prepare; deliver 2 0 Promise; deliver 0 2 Accept; "

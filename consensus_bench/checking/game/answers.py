@@ -23,10 +23,11 @@ _IN_MENU: Final = ("basic-paxos", "multi-paxos", "raft", "epaxos", OWN_STAGE)
 
 
 class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Asks for the position after the moves in ``text``, or for a ``hint`` there."""
+    """Asks for the position after the moves in ``text``, or for a ``hint`` there. The text may override ``level``."""
 
     text: str
     hint: bool = False
+    level: str = FIRST_STAGE
 
 
 class _Button(msgspec.Struct):
@@ -88,7 +89,7 @@ class _Position(msgspec.Struct, kw_only=True):
 
 def answer(stages: Mapping[str, Stage], question: Question) -> bytes:
     """Return the position or the hint as JSON."""
-    game, script, error = _played(stages, question.text)
+    game, script, error = _played(stages, question.text, stages.get(question.level, stages[FIRST_STAGE]))
     if question.hint and not game.is_won:
         hint = find_hint(game)
         labels = {str(move): f"{move.label} at R{move.replicas[-1]}" for move in hint.moves}
@@ -119,14 +120,14 @@ def answer(stages: Mapping[str, Stage], question: Question) -> bytes:
     return msgspec.json.encode(position)
 
 
-def _played(stages: Mapping[str, Stage], text: str) -> tuple[Game, Script, str]:
+def _played(stages: Mapping[str, Stage], text: str, default: Stage) -> tuple[Game, Script, str]:
     """Play ``text`` up to its first bad line, and return the error in that line, if any."""
     try:
         script = parse_script(text)
-        stage = named_stage(script, stages) if script.name else stages[FIRST_STAGE]
+        stage = named_stage(script, stages) if script.name else default
         return play_script(script, stage), script, ""
     except LineError as error:
-        game, script, earlier = _played(stages, error.line.text_before(text))
+        game, script, earlier = _played(stages, error.line.text_before(text), default)
         return game, script, earlier or str(error)
 
 

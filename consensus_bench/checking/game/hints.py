@@ -73,13 +73,14 @@ def _mistake(move: Move) -> str:
 
 
 def _win(game: Game, seconds: float) -> _Hint:
-    """Ask the model checker for a shortest win. If it finds none in ``seconds``, try the level's own solution."""
+    """Ask the model checker for a shortest win. The level's own solution, which its idea describes, wins a tie."""
     if game.referee:
         return _duel_hint(game)
     hint = _searched(game, time.monotonic() + seconds)
-    if hint.outcome != "win" and (moves := _rest_of_solution(game)):
-        return _Hint("win", f"A win is at most {plural(len(moves), 'move')} away.", moves)
-    return hint
+    own = _rest_of_solution(game)
+    if own and hint.outcome != "win":
+        return _Hint("win", f"A win is at most {plural(len(own), 'move')} away.", own)
+    return msgspec.structs.replace(hint, moves=own) if len(own) == len(hint.moves) else hint
 
 
 # --- the model checker ------------------------------------------------------------------------------------------------

@@ -300,7 +300,7 @@ class TracePlayer extends HTMLElement {
       Home: () => this.seek(this.scene.first),
       End: () => this.seek(this.scene.last),
     };
-    if (!event.composedPath()[0].closest?.("button, summary")) actions[" "] = () => this.togglePlay();
+    if (!event.composedPath()[0].closest?.("summary")) actions[" "] = () => this.togglePlay(); // Enter presses a button
     if (!actions[event.key] || event.altKey || event.ctrlKey || event.metaKey) return;
     event.preventDefault();
     event.stopPropagation();

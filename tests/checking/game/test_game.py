@@ -23,6 +23,7 @@ from consensus_bench.checking.game.progress import chosen_values
 from consensus_bench.checking.game.stages import shipped_stages, stage_of
 from consensus_bench.checking.harness.events import event_of
 from consensus_bench.checking.harness.shrinking import run_possible
+from consensus_bench.checking.report.labels import command_label
 from consensus_bench.contract import ConfigError
 
 STAGES = shipped_stages()
@@ -174,3 +175,12 @@ def test_a_users_variant_is_played_and_compared():
     game = Game(stage_of(f"{Path(__file__).parents[3]}/docs/examples/any_log.py:AnyLog"))
     won = Game(game.stage, find_hint(game, AMPLE).moves)
     assert won.is_won and all(side.code for side in contrast_of(won).sides)
+
+
+@pytest.mark.slow
+def test_the_hints_of_own_value_follow_its_solution_and_choose_the_first_request_first():
+    game = Game(shipped_stages()["own-value"])
+    while not game.is_won:
+        game.play(find_hint(game, AMPLE).moves[0])
+    assert "; ".join(map(str, game.played)) == game.stage.level.solution
+    assert [command_label(each) for each in chosen_values(game.network.execution)] == ["x=1", "x=2"]

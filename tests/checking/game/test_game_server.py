@@ -100,6 +100,12 @@ def test_ctrl_c_stops_the_server_and_its_worker():
     assert process.returncode == 0
 
 
+def test_a_port_that_is_taken_gives_way_to_a_free_one():
+    stage = STAGES["one-vote"]
+    with serving.GameServer(stage) as first, running(serving.GameServer(stage, first.server_port)) as address:
+        assert (address[1] != first.server_port, status(address, "/", None)) == (True, 200)
+
+
 # --- the page ---------------------------------------------------------------------------------------------------------
 
 
@@ -118,6 +124,21 @@ def page():
 
 def moves(tab):
     return tab.value("document.querySelector('textarea').value").splitlines()[1:]
+
+
+def forget(tab, page):
+    tab.open(page)
+    tab.value("localStorage.clear(), sessionStorage.clear()")
+
+
+def ticked(tab):
+    return tab.value("[...document.querySelectorAll('nav a')].filter((a) => a.text.includes('✓')).map((a) => a.hash)")
+
+
+def retype(tab, text):
+    tab.click("textarea")
+    tab.value("document.activeElement.select()")
+    tab.type(text)
 
 
 def click_solution(tab, name):
@@ -171,10 +192,11 @@ def test_the_winning_move_keeps_its_reason(tab, page):
 @pytest.mark.xslow
 @needs_browser
 def test_the_hint_button_leads_to_a_win(tab, page):
+    forget(tab, page)
     tab.open(f"{page}#one-vote", 390)
     follow_hints(tab)
     assert len(moves(tab)) == 6
-    assert tab.value("[...document.querySelectorAll('nav a')].filter((a) => a.text.includes('✓')).length") == 1
+    assert ticked(tab) == ["#one-vote"]
 
 
 @pytest.mark.slow
@@ -251,6 +273,80 @@ def test_a_damaged_link_plays_up_to_its_bad_move_and_earlier_steps_can_be_seen(t
     before = tab.value(offset)
     tab.click(".earlier input")
     assert (tab.value(offset) != before, len(moves(tab))) == (True, 1)
+
+
+@contextmanager
+def playing(port):
+    """Run `break --play` with ``port`` as its own, and yield the address that it prints."""
+    start = f"import consensus_bench.checking.game.server as s, consensus_bench.cli as c; s.PORT = {port}; c.main()"
+    command = [sys.executable, "-c", start, "break", "--play"]
+    environment = os.environ | {"CONSENSUS_BENCH_PURE": "1"}
+    with subprocess.Popen(command, text=True, start_new_session=True, stdout=subprocess.PIPE, env=environment) as game:
+        try:
+            yield re.search(r"http\S+", game.stdout.readline())[0]
+        finally:
+            os.killpg(game.pid, signal.SIGTERM)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@needs_browser
+def test_a_bookmark_and_the_won_levels_outlast_a_restart(tab):
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        port = unused.getsockname()[1]
+    with playing(port) as first:
+        tab.open(first)
+        click_solution(tab, "one-vote")
+        tab.click(".after a")
+        tab.until("location.hash === '#own-value/'")
+        tab.click('[data-move="request 0 x=1"]')
+        bookmark = tab.value("location.href")
+    with playing(port) as second:
+        assert second == first
+        tab.open(bookmark, 390)
+        assert (moves(tab), ticked(tab)) == (["request 0 x=1"], ["#one-vote"])
+
+
+@pytest.mark.slow
+@needs_browser
+@pytest.mark.parametrize("width", [1280, 390])
+def test_typed_moves_stay_until_they_are_played_on_the_current_level(tab, page, width):
+    typed = "document.querySelector('textarea').value"
+    tab.open(f"{page}#own-value", width)
+    tab.click(".record summary")
+    retype(tab, "request 1 x=2; crsh 0")
+    tab.click('[data-move="request 0 x=1"]')
+    tab.resize(width + 30)
+    tab.value("new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve)))")
+    assert tab.value(typed) == "request 1 x=2; crsh 0"
+    tab.open(tab.value("location.href"), width)
+    tab.click("[data-do=replay]")
+    assert (tab.value(typed), tab.value("location.hash")) == ("request 1 x=2; crsh 0", "#own-value/")
+    assert tab.has(".news .violation")
+
+    retype(tab, "request 1 x=2")
+    tab.click("[data-do=replay]")
+    assert tab.value(typed) == "level own-value\nrequest 1 x=2\n"
+    retype(tab, "settle")
+    tab.click("[data-do=discard]")
+    assert (moves(tab), tab.text("[data-do=discard]")) == (["request 1 x=2"], "")
+
+
+@pytest.mark.slow
+@needs_browser
+@pytest.mark.parametrize("width", [1280, 390])
+def test_a_double_click_is_one_move(tab, page, width):
+    lines = ["request 0 x=1", "deliver 0 1 Prepare", "deliver 0 2 Prepare", "deliver 1 0 Promise"]
+    tab.open(f"{page}#own-value", width)
+    for line in lines:
+        tab.click(f'[data-move="{line}"]', times=2)
+    assert (moves(tab), tab.has(".news .violation")) == (lines, False)
+
+    tab.value("{ const move = document.querySelector('[data-move^=request]'); move.click(); move.click(); }")
+    tab.wait()
+    assert moves(tab) == [*lines, "request 1 x=2"], "also if the second click comes before the answer"
+    tab.click("[data-do=undo]", times=2)
+    assert moves(tab) == lines[:-1]
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import Counter
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from consensus_bench.checking.harness.trace import Violation, read_trace
 from consensus_bench.contract import Command
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.report.player import page
+from tools.live_browser import opened_tab
 
 HERE = Path(__file__).parent
 TRACES = sorted((HERE.parents[2] / "results/break/traces").glob("*.json"))
@@ -38,6 +40,20 @@ def test_every_attack_trace_plays_to_its_end(tmp_path):
         assert (scene["steps"], scene["violation"]) == (trace.length, trace.violation is not None), file.stem
         assert scene["opensAtEnd"]
     assert shown["raft-figure-8"][0]["marks"] == [4, 8, 15, 20, 24, 31]  # on a phone, the election at 27 has no room
+
+
+@pytest.mark.skipif(os.name != "posix", reason="the browser's pipe needs a shell")
+def test_space_plays_after_a_click_on_a_button(tmp_path):
+    root = "document.querySelector('trace-player').shadowRoot"
+    file = consensus_bench.view(TRACES[0], out=tmp_path / "trace.html").file
+    with opened_tab(tmp_path / "profile") as tab:
+        tab.open(f"{file.as_uri()}#step=0")
+        tab.value(f"{root}.querySelector('.next').focus()")  # as a click does
+        tab.press("Enter")
+        assert tab.value("location.hash") == "#step=1"
+        for label in ("Pause", "Play"):
+            tab.press(" ")
+            assert tab.value(f"{root}.querySelector('.play').ariaLabel") == label
 
 
 def test_a_scene_can_be_drawn_without_the_element(tmp_path):

@@ -1,4 +1,4 @@
-// Runs the game's page. Its whole state is the address, #LEVEL/move,move,... Python plays the moves.
+// Runs the game's page. The position is in the address, #LEVEL/move,move,... Python plays the moves.
 /* global Diagram, TOP, drawLegend, drawLevels, drawNews, drawPrimer, drawReplica, drawRule, drawTools, fill, html, readScene, stepAxis */
 
 const $ = (selector) => document.querySelector(selector);
@@ -8,9 +8,22 @@ const NOTES = [
   "R0↔R1 delivers all between these two, replies included.",
   "Keys: ← undo, → redo.",
 ];
+
+/** Reads from the browser's storage of that name, or writes `value` to it. A browser may forbid both. */
+function stored(storage, key, value) {
+  try {
+    return value === undefined ? window[storage].getItem(key) : window[storage].setItem(key, value);
+  } catch {
+    return null;
+  }
+}
+
 // `plan` is the rest of the last hint's way to win, for as long as the player follows it. In the level `guided`,
 // the player has asked for a move before, so a hint shows it at once.
 const game = { position: null, undone: [], hint: null, plan: [], labels: {}, guided: "", showsIntact: false, beaten: new Set() };
+const sent = new Set(); // the moves that await their answer
+let recorded = ""; // what the page last wrote into the text area
+let lastClickMoved = false;
 let queue = Promise.resolve();
 let worker = null;
 
@@ -46,9 +59,13 @@ function enqueue(task) {
 const textOf = (moves) => [...game.position.header, ...moves, ""].join("\n");
 
 async function show(text, plan = []) {
-  const position = await ask({ text });
+  const position = await ask({ text, level: text ? game.position?.name : undefined });
   Object.assign(game, { position, plan, hint: null, showsIntact: false });
   if (position.is_won) game.beaten.add(position.name);
+  for (const { name } of position.menu.filter((each) => each.number > 0)) {
+    if (game.beaten.has(name)) stored("localStorage", `won ${name}`, "yes");
+    else if (stored("localStorage", `won ${name}`)) game.beaten.add(name);
+  }
   const lines = [...position.header.slice(1), ...position.moves];
   history.replaceState(null, "", `#${position.name}/${lines.join(",").replaceAll(" ", "+")}`);
   draw();
@@ -76,10 +93,7 @@ function draw() {
   fill($(".legend"), [drawLegend(scene).slice(0, -1), NOTES.map((note) => html`<span>${note}</span>`)]);
   fill($(".primer"), position.primer && drawPrimer(position.primer));
   $(".primer").hidden = !position.primer;
-  const text = textOf(position.moves);
-  if (!position.error || !$(".record").open) $("textarea").value = text; // keep a mistyped line for correction
-  const file = `version ${position.version}\n${text}`;
-  Object.assign($(".record a"), { href: `data:text/plain,${encodeURIComponent(file)}`, download: `${position.name}.txt` });
+  drawRecord();
   $("nav").scrollLeft = $("nav [aria-current=true]").offsetLeft - 140;
   if (hint?.isShown) $(`.replicas [data-move="${CSS.escape(hint.moves[0])}"]`)?.classList.add("hinted");
   if (!focused.isConnected) {
@@ -87,6 +101,22 @@ function draw() {
     ($(".hinted") ?? heir ?? $(".news button"))?.focus({ preventScroll: !hint?.isShown });
   }
   drawDiagram(scene, narrow);
+}
+
+/** Writes the moves into the text area, unless it holds a draft: typed text that is not played yet. */
+function drawRecord() {
+  const [{ position }, area] = [game, $("textarea")];
+  const hasDraft = area.value !== recorded;
+  if (!hasDraft) area.value = recorded = textOf(position.moves);
+  stored("sessionStorage", "draft", hasDraft ? area.value : "");
+  const file = hasDraft ? area.value : `version ${position.version}\n${recorded}`;
+  Object.assign($(".record a"), { href: `data:text/plain,${encodeURIComponent(file)}`, download: `${position.name}.txt` });
+  $("[data-do=discard]").hidden = !hasDraft;
+}
+
+function discardDraft() {
+  $("textarea").value = recorded;
+  drawRecord();
 }
 
 function drawDiagram(scene, narrow) {
@@ -133,7 +163,12 @@ const ACTIONS = {
     draw();
     if (game.showsIntact) $(".rule section")?.scrollIntoView({ block: "nearest" });
   },
-  replay: () => replay($("textarea").value),
+  async replay() {
+    const typed = $("textarea").value;
+    await replay(typed.trim() ? typed : textOf([]));
+    if (!game.position.error && $("textarea").value === typed) discardDraft();
+  },
+  discard: discardDraft,
 };
 
 function replay(text, plan = []) {
@@ -141,12 +176,21 @@ function replay(text, plan = []) {
   return show(text, plan);
 }
 
-const play = (line) => replay(textOf([...game.position.moves, line]), game.plan[0] === line ? game.plan.slice(1) : []);
+function play(line) {
+  if (sent.has(line)) return;
+  sent.add(line);
+  const rest = () => (game.plan[0] === line ? game.plan.slice(1) : []);
+  enqueue(() => replay(textOf([...game.position.moves, line]), rest()).finally(() => sent.delete(line)));
+}
 
-document.addEventListener("click", ({ target }) => {
+document.addEventListener("click", ({ target, detail }) => {
   const { move: line, do: action } = target.closest("button")?.dataset ?? {};
-  if (action || line) enqueue(action ? ACTIONS[action] : () => play(line));
+  if (detail > 1 && (line || lastClickMoved)) return; // a double click, whose second half may hit the next button
+  lastClickMoved = Boolean(line);
+  if (line) play(line);
+  else if (action) enqueue(ACTIONS[action]);
 });
+$("textarea").addEventListener("input", () => game.position && drawRecord());
 document.addEventListener("keydown", (event) => {
   const action = { ArrowLeft: "undo", ArrowRight: "redo" }[event.key];
   if (action && !event.altKey && !event.metaKey && !event.target.matches("textarea, input")) enqueue(ACTIONS[action]);
@@ -158,4 +202,6 @@ document.addEventListener("pointerover", ({ target }) => {
 window.addEventListener("hashchange", () => enqueue(followAddress));
 window.addEventListener("resize", () => game.position && draw());
 fill($(".news"), "Loading …");
+$("textarea").value = stored("sessionStorage", "draft") ?? "";
+$(".record").open = $("textarea").value !== "";
 enqueue(followAddress);
