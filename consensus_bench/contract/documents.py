@@ -1,30 +1,29 @@
-"""Limits on the size and nesting of scenario and trace files (docs/cli.md)."""
+"""Reads text files within limits on their size and nesting (docs/cli.md)."""
 
 from __future__ import annotations
 
-import gzip
-import zlib
-from contextlib import suppress
+import os
 from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.contract.files import read_text
+from consensus_bench.contract.files import decode, read_unpacked
 
 MAX_NESTING: Final = 64
 
 
-def read_document(path: Path, expected: str, max_bytes: int) -> str:
-    """Like ``read_text``, but reject a file whose decompressed size exceeds ``max_bytes``. Pipes are not limited."""
-    size = 0
-    with suppress(OSError, EOFError, zlib.error):  # not a gzip file, or an error that read_text will report
-        size = path.stat().st_size
-        if path.is_file():  # a pipe can be read only once
-            with gzip.open(path) as compressed:
-                size = compressed.seek(max_bytes + 1)
-    if size > max_bytes:
-        raise ConfigError(f"{path}: is larger than {max_bytes / 1e6:g} MB, the limit for {expected}")
-    return read_text(path, expected)
+def read_document(path: Path, expected: str, max_bytes: float) -> str:
+    """The text of a file that has at most ``max_bytes`` once it is decompressed.
+
+    Raises ``ConfigError`` for any other. ``expected`` names the format for that message, as in "a scenario in TOML".
+    """
+    try:
+        may_fit = not os.path.isfile(path) or path.stat().st_size <= max_bytes  # noqa: PTH113
+        if may_fit and len(data := read_unpacked(path, max_bytes)) <= max_bytes:
+            return decode(data, str(path))
+    except ConfigError as error:
+        raise ConfigError(f"{error}; expected {expected}") from None
+    raise ConfigError(f"{path}: is larger than {max_bytes / 1e6:g} MB, the limit for {expected}")
 
 
 def check_nesting(path: Path, data: Any) -> None:

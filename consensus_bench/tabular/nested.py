@@ -9,12 +9,13 @@ from itertools import chain
 from typing import Any, Final, NoReturn, TypeAlias
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.tabular.files import normalized
 from consensus_bench.tabular.sheet import Row, Sheet, rows_of
 
 MAX_DEPTH: Final = 32
 _COMMENT_OR_FENCE: Final = re.compile(r"^[ \t]*(?:#|//|```)(.*)$", re.M)
 _JSON_START: Final = re.compile(r'(?:\s|(?:#|//|```).*\n)*+(?:\{|\[\s*[\[\]{"]|\[[\d\s.]+,)')
+_DECODER: Final = json.JSONDecoder()
+_NUMBERS_AS_TEXT: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 _NOT_SPACE: Final = re.compile(r"\S")
 _METADATA_KEY: Final = re.compile(r"(?:^|_)(?:units?|description|title|note|comment|metric|type|direction)$", re.I)
 
@@ -48,6 +49,18 @@ def is_json(text: str) -> bool:
     return bool(_JSON_START.match(text))
 
 
+def json_value(text: str, at: int, decoder: json.JSONDecoder = _DECODER) -> tuple[Any, int]:
+    """The JSON value at offset ``at``, which others may follow, and its end. Raises only ``json.JSONDecodeError``."""
+    try:
+        return decoder.raw_decode(text, at)
+    except json.JSONDecodeError:
+        raise
+    except RecursionError:
+        raise json.JSONDecodeError("nested more than 100 levels deep", text, at) from None
+    except ValueError:
+        raise json.JSONDecodeError("a number with thousands of digits cannot be read", text, at) from None
+
+
 def json_sheets(text: str, file: str, shapes: Shapes) -> list[Sheet]:
     """The tables in one JSON value, or in a sequence of values (JSON Lines)."""
     values, lines = _json_values(_COMMENT_OR_FENCE.sub("", text), file)
@@ -65,7 +78,6 @@ def json_sheets(text: str, file: str, shapes: Shapes) -> list[Sheet]:
 
 def _json_values(text: str, file: str) -> tuple[list[Any], list[int]]:
     """The consecutive JSON values in ``text``, and the line on which each starts."""
-    decode = json.JSONDecoder(parse_int=str, parse_float=str).raw_decode
     values: list[Any] = []
     lines = []
     line = 1
@@ -76,12 +88,10 @@ def _json_values(text: str, file: str) -> tuple[list[Any], list[int]]:
         one_per_line = end > 0 and text.find("\n", start, end) < 0
         start = found.start()
         try:
-            value, end = decode(text, start)
+            value, end = json_value(text, start, _NUMBERS_AS_TEXT)
         except json.JSONDecodeError as error:  # the parser notices a truncated line only on a later one
             reason = error.msg.removesuffix(" at")
             raise ConfigError(f"{file}:{line if one_per_line else error.lineno}: invalid JSON: {reason}") from error
-        except RecursionError:
-            _raise_too_deep(file)
         if values and not (isinstance(value, dict | list) and type(value) is type(values[0])):
             raise ConfigError(f"{file}:{line}: invalid JSON: Extra data")
         values.append(value)
@@ -120,7 +130,7 @@ def _sheets(
     members = data if isinstance(data, dict) else {}
     maps = [members, *(value for key, value in members.items() if _is_metadata(key, value))]
     notes += tuple(
-        normalized(f"{key}: {value}" if value is not True else key)
+        f"{key}: {value}" if value is not True else key
         for each in maps
         for key, value in each.items()
         if value is True or (isinstance(value, str) and value != "false")

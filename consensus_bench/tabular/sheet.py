@@ -2,25 +2,15 @@
 
 from __future__ import annotations
 
-import html
-import re
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
 from typing import Final
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.tabular.files import normalized
 
 MAX_CELLS: Final = 10_000_000
 """The maximum number of cells to load into memory."""
-_TAG: Final = re.compile(r"<(a|b|i|u|p|em|strong|code|span|div|font)(?:\s[^<>]*)?>(?P<text>.*?)</\1>", re.I)
-_EMPHASIS: Final = re.compile(r"(\*\*|`)(?P<text>.+?)\1")
-_LINK: Final = re.compile(r"\[(?P<text>[^\[\]]+)\]\([^()\s]*[/#.][^()\s]*\)")
-_BREAK: Final = re.compile(r"</?br ?/?>|<sup>[^<]*</sup>", re.I)
-_ENTITY: Final = re.compile(r"&#?\w+;")
-_MAY_BE_MARKUP: Final = re.compile(r"[<*`\[&]")
 
 
 class Row(msgspec.Struct, frozen=True, gc=False):
@@ -54,7 +44,7 @@ class Sheet(msgspec.Struct, frozen=True):
     notes: tuple[str, ...] = ()
     """The text around the table."""
     can_merge: bool = False
-    """Whether this table may be merged with the file's other tables, as in an HTML, Markdown or LaTeX document."""
+    """Whether this table may be merged with the file's other tables, as in an HTML or Markdown page."""
     caption: str = ""
     """The table's caption on a page, or else the last line of text above it."""
     unread: tuple[str, ...] = ()
@@ -72,19 +62,9 @@ class Sheet(msgspec.Struct, frozen=True):
         return rows
 
 
-@lru_cache(maxsize=1 << 14)
-def plain(cell: str) -> str:
-    """Strip HTML, Markdown and extra white space. Names such as ``<spare>`` are preserved."""
-    if _MAY_BE_MARKUP.search(cell):
-        for markup in (_TAG, _TAG, _EMPHASIS, _LINK):  # _TAG is applied twice for nested tags, such as a bold link
-            cell = markup.sub(r"\g<text>", cell)
-        cell = _ENTITY.sub(lambda entity: html.unescape(entity[0]), _BREAK.sub(" ", cell))
-    return " ".join(cell.split())
-
-
 def rows_of(values: Iterable[Iterable[object]], origin: str) -> Iterator[Row]:
-    """Convert parsed values to rows of normalized text, skipping empty rows."""
+    """Convert parsed values to rows of text, skipping empty rows."""
     for number, row in enumerate(values, 1):
-        cells = tuple("" if value is None else plain(normalized(str(value))) for value in row)
+        cells = tuple("" if value is None else str(value).strip() for value in row)
         if any(cells):
             yield Row(origin, number, cells, cells[0].startswith("#") and not any(cells[1:]))

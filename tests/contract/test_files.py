@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.files import read_text
+from consensus_bench.contract.documents import read_document
 
 
 @pytest.mark.parametrize(
@@ -14,4 +14,4 @@ from consensus_bench.contract.files import read_text
 def test_a_decoding_error_names_the_encoding(data, encoding, tmp_path):
     (tmp_path / "file").write_bytes(data)
     with pytest.raises(ConfigError, match=encoding):
-        read_text(tmp_path / "file", "a table")
+        read_document(tmp_path / "file", "a table", 100)

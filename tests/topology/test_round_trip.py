@@ -44,6 +44,14 @@ def aligned(rows: Rows, notes: list[str], pad: Callable[[str, int], str]) -> str
     return "\n".join([*notes, *("  ".join(map(pad, row, widths)) for row in rows)])
 
 
+def padded(rows: Rows, notes: list[str]) -> str:
+    def pad(cell: str, stops: int) -> str:
+        return cell + "\t" * (stops - len(cell) // 8)
+
+    stops = [max(map(len, column)) // 8 + 1 for column in zip(*rows, strict=True)]
+    return "\n".join([*notes, *("".join(map(pad, row, stops)).rstrip() for row in rows)])
+
+
 def markdown(rows: Rows, notes: list[str]) -> str:
     table = [rows[0], ["---"] * len(rows[0]), *rows[1:]]
     return "\n".join([*notes[1:], "", *(f"| {' | '.join(row)} |" for row in table), "", *notes[:1]])
@@ -52,11 +60,6 @@ def markdown(rows: Rows, notes: list[str]) -> str:
 def web_page(rows: Rows, notes: list[str]) -> str:
     body = "".join("<tr>" + "".join(f"<td>{escape(cell)}</td>" for cell in row) + "</tr>" for row in rows)
     return "".join(f"<p>{escape(note)}</p>" for note in notes) + f"<table>{body}</table>"
-
-
-def latex(rows: Rows, notes: list[str]) -> str:
-    body = " \\\\ \\hline\n".join(" & ".join(row) for row in rows).replace("_", "\\_")
-    return f"\\caption{{{'. '.join(notes)}}}\n\\begin{{tabular}}{{l|rr}}\n{body}\n\\end{{tabular}}"
 
 
 def records(rows: Rows) -> list[dict[str, str]]:
@@ -89,7 +92,7 @@ WRITERS: dict[str, Callable[[Rows, list[str]], str | bytes]] = {
     "right.txt": partial(aligned, pad=str.rjust),
     "page.md": markdown,
     "page.html": web_page,
-    "paper.tex": latex,
+    "padded.txt": padded,
     "records.json": lambda rows, notes: json.dumps({"note": ". ".join(notes), "data": records(rows)}),
     "rows.json": lambda rows, notes: json.dumps({"meta": {"note": ". ".join(notes)}, "data": rows}),
     "lines.jsonl": lambda rows, notes: "\n".join([*(f"// {note}" for note in notes), *map(json.dumps, records(rows))]),

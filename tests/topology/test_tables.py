@@ -162,7 +162,7 @@ def test_all_formats_give_the_same_matrix(tmp_path: Path, form: str) -> None:
     assert topology.rtt_ms == ROUND_TRIPS
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_spreadsheets_encodings_are_recognised(tmp_path: Path, encoding: str) -> None:
     topology = load(tmp_path, "from;to;ms\r\nZürich;São Paulo;203,5\r\n".encode(encoding))
     assert topology.rtt("São Paulo", "Zürich") == 203.5

@@ -12,7 +12,14 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology.matrix import BASE_STATISTICS, MAX_DENSE_SITES, Location, SparseRow, site_key
+from consensus_bench.topology.matrix import (
+    BASE_STATISTICS,
+    MAX_DENSE_SITES,
+    Location,
+    SparseRow,
+    format_sites,
+    site_key,
+)
 from consensus_bench.topology.readers.pairs import Pair, Table
 from consensus_bench.topology.readers.plausibility import RoundTrips, implausible, not_milliseconds
 from consensus_bench.topology.readers.zeros import without_false_zeros
@@ -38,9 +45,13 @@ def assemble(table: Table, file: str, zero: str, locate: Callable[[str], Locatio
     ``zero`` is the value of --table-zero, which says how to treat an RTT of 0: "keep", "missing", or "" to infer it.
     """
     base_column = next(table.columns.index(statistic) for statistic in BASE_STATISTICS if statistic in table.columns)
-    sites, pairs = _distinct(table.pairs, base_column, table.merged)
+    named, pairs = _distinct(table.pairs, base_column, table.merged)
+    measured = {site for endpoints in pairs for site in endpoints}
+    sites = [site for site in named if site in measured]
+    unmeasured = format_sites([site for site in named if site and site not in measured], 5)
     if len(sites) < 2:
-        raise ConfigError(f"{file}: {len(sites)} sites: a matrix needs at least two")
+        cause = f"; there is no round trip for {unmeasured}" if unmeasured else ""
+        raise ConfigError(f"{file}: {len(sites)} sites: a matrix needs at least two{cause}")
     if len(sites) > MAX_SITES:
         raise ConfigError(f"{file}: {len(sites):,} sites, but the limit is {MAX_SITES:,}: filter the table")
 
@@ -48,6 +59,8 @@ def assemble(table: Table, file: str, zero: str, locate: Callable[[str], Locatio
     written_ms = {endpoints: pair.values[base_column] for endpoints, pair in pairs.items()}
     rtt_ms, false_zeros = without_false_zeros(written_ms, places, zero)
     warnings = [*table.warnings, *false_zeros]
+    if unmeasured:
+        warnings.append(f"left out for lack of any round trip: {unmeasured}")
 
     if table.is_unit_assumed:
         objection = not_milliseconds(rtt_ms, places)
@@ -106,8 +119,7 @@ def _distinct(measured: Sequence[Pair], base: int, merged: str) -> tuple[list[st
                 f"keep one of them, or {remedy}"
             )
 
-    used = {site for endpoints in pairs for site in endpoints}
-    return [site for site in spelling_by_key.values() if site in used], pairs
+    return [*spelling_by_key.values()], pairs
 
 
 def _matrix(sites: Sequence[str], pairs: dict[tuple[str, str], Pair], column: int) -> tuple[Sequence[float], ...]:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, TypeAlias
+
+from consensus_bench.tabular.nested import json_value
 
 _FIELDS: Final = {"Snt": "sent", "Loss%": "loss", "Best": "min", "Avg": "mean", "Wrst": "max", "StDev": "mdev"}
 _DEFAULT_TITLES: Final = ("Loss%", "Snt", "Last", "Avg", "Best", "Wrst", "StDev")
@@ -67,7 +68,7 @@ def _csv_hops(text: str) -> Iterable[_Hop]:
 def _json_hops(text: str) -> Iterable[_Hop]:
     for start in _JSON_START.finditer(text):
         try:
-            report = json.JSONDecoder().raw_decode(text, start.start())[0]["report"]
+            report = json_value(text, start.start())[0]["report"]
             yield text.count("\n", 0, start.start()) + 1, str(report["mtr"]["dst"]), dict(report["hubs"][-1])
-        except (ValueError, LookupError, TypeError, RecursionError):
+        except (ValueError, LookupError, TypeError):
             continue  # an interrupted run

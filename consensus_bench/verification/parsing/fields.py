@@ -8,11 +8,13 @@ from __future__ import annotations
 import json
 from collections.abc import Hashable
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC
 from functools import lru_cache
 from types import NoneType
 from typing import Any, Final
 
+from consensus_bench.tabular.dates import parse_date
+from consensus_bench.tabular.nested import json_value
 from consensus_bench.verification.parsing.edn import BigDecimal, EdnError, Map, Symbol
 
 MAX_DEPTH: Final = 100
@@ -37,7 +39,7 @@ def error_text(text: str | None) -> str:
 
 
 def timestamp(time: Any) -> float | None:
-    """Return a number or numeric string as a number, an ISO date as Unix time, and None for anything else."""
+    """Return a number or numeric string as a number, a date as Unix time, and None for anything else."""
     if time is None:
         return None
     if isinstance(time, str):
@@ -50,20 +52,16 @@ def timestamp(time: Any) -> float | None:
 
 
 def _seconds(text: str) -> float:
-    date = datetime.fromisoformat(text)
+    date = parse_date(text)
     return date.replace(tzinfo=date.tzinfo or UTC).timestamp()
 
 
 def read_json(text: str, at: int) -> tuple[Any, int]:
     """The JSON value at offset ``at``, and the offset where it ends. Raises ``EdnError``."""
     try:
-        return _JSON.raw_decode(text, at)
+        return json_value(text, at, _JSON)
     except json.JSONDecodeError as error:
         raise EdnError(error.pos, f"invalid JSON: {error.msg}") from None
-    except RecursionError:
-        raise EdnError(at, f"nested more than {MAX_DEPTH} levels deep") from None
-    except ValueError as error:  # a number with thousands of digits
-        raise EdnError(at, f"cannot be read: {error}") from None
 
 
 def from_json(value: Any, at: int, depth: int = 1) -> Any:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Hashable
 from itertools import accumulate, chain
@@ -59,7 +60,7 @@ def _source(path: Path) -> Source:
     if path.absolute().match(_ETCD_CLIENTS) and len(list(report.glob(_ETCD_CLIENTS))) > 1:
         raise ConfigError(f"{path}: covers only one of several clients: pass the folder {report}")
     files = sorted(path.glob(_ETCD_CLIENTS)) or [path]
-    documents = (read_document(file, _EXPECTED, _MAX_BYTES) for file in files)
+    documents = (read_document(file, _EXPECTED, math.inf if file.is_fifo() else _MAX_BYTES) for file in files)
     texts = [text.replace("\u00a0", " ") for text in documents]  # no-break spaces from web pages
     starts = accumulate((len(text) + 1 for text in texts), initial=0)
     return Source(str(path), "\n".join(texts), list(zip(starts, map(str, files), strict=False)))
