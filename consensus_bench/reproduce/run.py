@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.input_records import relative_name
 from consensus_bench.contract.output import REPORT, images
 from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.resolve import Setup
@@ -43,7 +44,8 @@ def reproduce(
     """
     experiments, groups = _prepare(names)
     tasks = [task for group in groups.values() for task in group]
-    command = quoted("consensus-bench", KIND, *(["--all"] if list(names) == list(shipped()) else names))
+    arguments = ["--all"] if list(names) == list(shipped()) else [relative_name(str(name)) for name in names]
+    command = quoted("consensus-bench", KIND, *arguments)
 
     def write(parts: Checkpoints[Simulated]) -> Done:
         if (finished := sum(map(parts.holds, tasks))) < len(tasks):

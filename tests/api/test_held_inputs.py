@@ -18,8 +18,8 @@ from consensus_bench.api.keywords import plain
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.config.input_names import with_input_labels
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.runs.user_processes import process_spec
+from consensus_bench.migrations.manifests import migrate_manifest
 from consensus_bench.simulation.process_loading import find_process
 from consensus_bench.topology import frames
 
@@ -160,8 +160,8 @@ def test_three_pairs_without_a_header_are_no_matrix():
 def test_a_manifest_knows_whether_its_table_needed_an_assumption(rtt):
     for frame, expected in [(rtt, True), (rtt.rename_axis("ms"), True), (rtt.rename_axis("rtt_ms"), False)]:
         topology = load_topology(frame)
-        without_the_key = Manifest.of({"topology": {"reading": topology.reading}})
-        assert topology.has_assumptions == without_the_key.topology.has_assumptions == expected
+        without_the_key = migrate_manifest({"format": 1, "topology": {"reading": topology.reading}})
+        assert topology.has_assumptions == without_the_key["topology"]["has_assumptions"] == expected
 
 
 def test_an_oversized_table_is_refused_before_it_is_converted(monkeypatch):

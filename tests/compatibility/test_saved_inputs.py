@@ -92,17 +92,21 @@ def test_a_table_that_was_broken_after_the_run_is_refused():
 
 
 @pytest.mark.slow
-def test_the_repeat_of_a_folder_with_copies_has_none(monkeypatch):
+@pytest.mark.parametrize("command", ["compare", "study"])
+def test_the_repeat_of_a_folder_with_copies_has_none(command, monkeypatch):
     skip_reports(monkeypatch)
-    for name, text in (("t.csv", PINGS), ("log.csv", LOG)):
+    run = getattr(consensus_bench, command)
+    table = f"{Path.cwd()}/t.csv"
+    for name, text in ((table, PINGS), ("log.csv", LOG)):
         write(f"old/tables/copy-of/{name}", text)
-    path = save(topology="t.csv", workload="log.csv", seeds=1, no_sweeps=True)
-    scores = consensus_bench.compare(path, out="new", jobs=1).scores
+    settings = {"topology": table, "no_sweeps": True} if command == "compare" else {"vary": {"topology": [table]}}
+    scores = run(save(**settings, workload="log.csv", seeds=1), out="new", jobs=1).scores
 
-    assert not [file for file in Path("new").rglob("*") if file.is_file() and b"SECRET" in file.read_bytes()]
+    content = b"".join(file.read_bytes() for file in Path("new").rglob("*") if file.is_file())
+    assert b"SECRET" not in content and table.encode() not in content
     assert changed_inputs(Path("old"), Path("new")) == {}
     Path("old").rename("elsewhere")
-    assert consensus_bench.compare("new/scenario.toml", out="third", jobs=1).scores.equals(scores)
+    assert run("new/scenario.toml", out="third", jobs=1).scores.equals(scores)
 
 
 @pytest.mark.parametrize("line", ["zipfian_const=1.5", "limit.ops=70", "field_len_dist=zipfian", None])

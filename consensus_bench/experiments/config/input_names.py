@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Callable, Mapping
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final, NamedTuple
+
+import msgspec
 
 from consensus_bench.contract.files import forward_slashes
 from consensus_bench.contract.input_records import given_name, is_recorded, relative_name
@@ -107,10 +110,26 @@ def with_input_labels(point: Mapping[str, Any]) -> dict[str, Any]:
     """Replace each file among a study's values by what the study's tables call it."""
 
     def label(each: Input) -> str:
-        name = copied_name(given_name(each.name))
+        name = each.given if _is_copy_of_absolute(each) else copied_name(given_name(each.name))
         return frame[1] if (frame := _FRAME.search(name)) else name
 
     return dict(replaced(point, label))
+
+
+def without_copied_paths(value: Any, settings: Mapping[str, Any]) -> Any:
+    """Name each file in the texts of ``value`` as given, if ``settings`` read a copy that spells its absolute path."""
+    copies = {each.name: each.given for each in inputs_in(settings) if _is_copy_of_absolute(each)}
+    if not copies:
+        return value
+    text = json.dumps(msgspec.to_builtins(value))
+    for copy, given in copies.items():
+        text = text.replace(json.dumps(copy)[1:-1], json.dumps(given)[1:-1])
+    return json.loads(text)
+
+
+def _is_copy_of_absolute(each: Input) -> bool:
+    original = copied_name(each.name)
+    return original != each.name and Path(original).is_absolute()
 
 
 def frame_file(folder: Path, label: str, content: bytes) -> Path:

@@ -12,6 +12,7 @@ from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.contradictions import warn_of_contradictions
+from consensus_bench.experiments.config.input_names import without_copied_paths
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
@@ -90,6 +91,7 @@ def prepare(e: Elections) -> Prepared:
 def scenario_text(prepared: Prepared) -> str:
     """Return the scenario file that repeats the experiment. It omits what follows from other settings in the file."""
     data = {key: value for key, value in prepared.identity.items() if value not in (None, [])}
+    data = without_copied_paths(data, data)
     options = {name: value for name, value in data["options"].items() if value is not None}
     if options["heartbeat_ms"] == options.pop("election_timeout_ms")[0] / 2:
         del options["heartbeat_ms"]

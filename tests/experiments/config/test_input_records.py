@@ -2,6 +2,7 @@
 
 import json
 import os
+import shlex
 import shutil
 from pathlib import Path
 
@@ -9,8 +10,10 @@ import pandas as pd
 import pyarrow.parquet as pq
 import pytest
 from blank_figures import skip_rendering, skip_reports
+from click.testing import CliRunner
 
 import consensus_bench as cb
+from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.saved_inputs import warn_of_changed_inputs, with_saved_inputs
@@ -20,6 +23,7 @@ from consensus_bench.experiments.runs.checkpoints import write_manifest
 from consensus_bench.experiments.runs.used_inputs import UsedInputs
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads import trace_replay
+from consensus_bench.report.player.stored import read_scenes
 
 PINGS = "# SECRET\nsource,destination,p50_ms,p90_ms,SECRET\n" + "".join(
     f"{pair},{ms},{ms + 4},SECRET{ms}\n" for pair, ms in (("elm,fir", 30), ("elm,oak", 50), ("fir,oak", 70))
@@ -295,3 +299,25 @@ def test_a_plan_records_its_table(caplog, project):
     assert mean_ms() > expected and notices(caplog) == ["in/pings.csv"]
     shutil.rmtree("in")
     assert mean_ms() == expected
+
+
+@pytest.mark.slow
+def test_a_soak_has_no_absolute_path(project):
+    cb.soak(f"{project}/in/mine.py:Mine", runs=1, jobs=1, out=project / "soak")
+    assert files_with("in/mine.py:Mine", "soak") and not files_with(str(project.parent), "soak")
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_later_pages_need_no_input_and_have_no_absolute_path(project, monkeypatch):
+    skip_rendering(monkeypatch)
+    flags = f"compare --workload {shlex.quote(f'{project}/in/log.csv')} --set workload.row_filter=tenant=own"
+    flags += " --set workload.operation_map=*=skip --topology in/pings.csv --protocols raft --runs 1 --jobs 1"
+    assert CliRunner().invoke(group, shlex.split(f"{flags} --no-sweeps --no-report --out run")).exit_code == 0
+    assert not files_with(str(project.parent), "run")
+
+    shutil.rmtree("in")
+    for command in (["report"], ["view", "--out", "run/view.html"]):
+        assert CliRunner().invoke(group, [*command, str(project / "run")]).exit_code == 0
+    assert read_scenes(Path("run")).scenes
+    assert not files_with("SECRET", "run") and not files_with(str(project.parent), "run")

@@ -155,22 +155,24 @@ def test_a_planned_study_does_not_need_the_trace_file():
 
 
 @pytest.mark.slow
-def test_the_reading_is_saved_in_the_manifest_and_the_report(monkeypatch):
+def test_the_reading_is_saved_without_what_it_quotes(monkeypatch, caplog):
+    caplog.set_level("INFO", "consensus_bench.tables")
     skip_panels(monkeypatch)
     write([(*row, "x") for row in [*ROWS, (9, SITES[0], "scan", 1, 1)]], "when,site,operation,key,size,<b>tenant_id")
     result = consensus_bench.compare(**DATA, time_unit="ms", operation_map={"scan": "skip"})
     [reading] = load(result.folder).manifest["workload_reading"]
-    assert "<b>tenant_id" in reading and "scan: 1" in reading
+    assert "<b>tenant_id" in caplog.text and "scan: 1" in caplog.text
+    assert "unused columns: 1" in reading and "skipped rows: 1" in reading
     result.write_report()
     for name in ("report.md", "report.html"):
         text = (result.folder / name).read_text()
-        assert "tenant_id" in text and "scan: 1" in text and "<b>tenant" not in text.replace("\\<", "")
+        assert "skipped rows: 1" in text and "tenant" not in text and "scan: 1" not in text
 
 
 def test_the_reading_of_a_ycsb_file_gives_the_total_number_of_clients():
     Path("load").write_text("recordcount=10\nthreadcount=8\noperationcount=5\n")
     [reading] = manifest_settings(setup(workload="load"))["workload_reading"]
-    assert "24 closed-loop clients" in reading and "operationcount" in reading
+    assert "24 closed-loop clients" in reading and "ignored" in reading and "operationcount" not in reading
 
 
 def test_a_ycsb_target_warns_that_the_threads_are_ignored(caplog):

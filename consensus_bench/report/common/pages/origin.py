@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from consensus_bench.contract.input_records import relative_name
 from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.runs.other_releases import this_release
 
@@ -39,7 +40,8 @@ class Origin(msgspec.Struct, frozen=True):
 
     @staticmethod
     def of_command(*arguments: str | Path, label: str = "To repeat") -> Origin:
-        return Origin(quoted("consensus-bench", *arguments), label)
+        """Paths become relative, because a page may be passed on."""
+        return Origin(quoted("consensus-bench", *(relative_name(str(each)) for each in arguments)), label)
 
     @staticmethod
     def of_function(name: str) -> Origin:
