@@ -9,7 +9,14 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.topology.closed_forms import Route, epaxos_fast_ms, epaxos_slow_ms, floor_ms, leader_based_ms
+from consensus_bench.topology.closed_forms import (
+    DEFAULT_ROUTE,
+    Route,
+    epaxos_fast_ms,
+    epaxos_slow_ms,
+    floor_ms,
+    leader_based_ms,
+)
 from consensus_bench.topology.deployment import one_zone_each
 from consensus_bench.topology.geography import Detour, distance_km, fibre_floor_ms, triangle_violations
 from consensus_bench.topology.matrix import Topology, split_zone
@@ -68,7 +75,7 @@ class Summary(msgspec.Struct, frozen=True):
 
 
 def summarise(
-    topology: Topology, replicas: Sequence[str], client_sites: Sequence[str], route: Route = "direct"
+    topology: Topology, replicas: Sequence[str], client_sites: Sequence[str], route: Route = DEFAULT_ROUTE
 ) -> Summary:
     """Analyze a topology. Detours and asymmetric links are sorted worst first."""
     regions = one_zone_each(topology)

@@ -120,7 +120,7 @@ def test_several_replicas_in_a_region(replicas: str, clients: str) -> None:
     geography = Geography(
         topology.sites, topology.delays_ns(), tuple(range(len(sites))), tuple(places[site] for site in client_sites)
     )
-    for entry in summarise(topology, sites, client_sites).latencies:
+    for entry in summarise(topology, sites, client_sites, "direct").latencies:
         if entry.leader is not None:
             for protocol in ("multi-paxos", "raft"):
                 leader = places[entry.leader]

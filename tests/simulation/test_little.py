@@ -60,7 +60,7 @@ def test_throughput_is_clients_over_latency(protocol: str, dead: int) -> None:
     def latency_ms(replicas: tuple[int, ...], client: int, leader: int) -> float:
         if protocol == "epaxos":
             return epaxos_fast_ms(g.one_way_ns, replicas, client, 3)
-        return leader_based_ms(g.one_way_ns, replicas, client, leader, 3)
+        return leader_based_ms(g.one_way_ns, replicas, client, leader, 3, "direct")
 
     leader = world.elections[-1][1] if world.elections else dead
     assert protocol == "epaxos" or leader != dead

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+from functools import partial
 
 import pytest
 
@@ -21,9 +22,11 @@ from consensus_bench.topology.closed_forms import (
 
 MS = 1_000_000
 
+direct_ms = partial(leader_based_ms, route="direct")
+
 
 def per_site(topology: Topology, form: str, *arguments: int) -> list[float]:
-    functions = {"leader": leader_based_ms, "fast": epaxos_fast_ms, "slow": epaxos_slow_ms, "floor": floor_ms}
+    functions = {"leader": direct_ms, "fast": epaxos_fast_ms, "slow": epaxos_slow_ms, "floor": floor_ms}
     delays, replicas = topology.delays_ns(), range(len(topology.sites))
     return [functions[form](delays, replicas, client, *arguments) for client in replicas]
 
@@ -69,9 +72,9 @@ ASYMMETRIC: Delays = tuple(
 
 def test_each_leg_uses_its_own_direction() -> None:
     # The leader a has RTTs of 40 to b and 25 to c, so its quorum RTT is 25. Client at b: b->a 30, quorum 25, a->b 10.
-    assert leader_based_ms(ASYMMETRIC, range(3), 1, 0) == 30 + 25 + 10
+    assert direct_ms(ASYMMETRIC, range(3), 1, 0) == 30 + 25 + 10
     # Client at c: c->a 5, quorum 25, a->c 20.
-    assert leader_based_ms(ASYMMETRIC, range(3), 2, 0) == 5 + 25 + 20
+    assert direct_ms(ASYMMETRIC, range(3), 2, 0) == 5 + 25 + 20
     # At b: b-a-b 40, b-c-b 57: the fast quorum is {a, b}.
     assert epaxos_fast_ms(ASYMMETRIC, range(3), 1) == 40
 
@@ -82,23 +85,23 @@ def test_remote_client_uses_the_nearest_replica_and_the_leader_responds() -> Non
     with_client = [[delay * MS for delay in row] for row in delays]
     assert entry_replica(with_client, (0, 1, 2), 3) == 1
     # x->b 4, b->a 30, a's quorum RTT 25, a->x 90.
-    assert leader_based_ms(with_client, (0, 1, 2), 3, 0) == 4 + 30 + 25 + 90
+    assert direct_ms(with_client, (0, 1, 2), 3, 0) == 4 + 30 + 25 + 90
     # x->b 4, b's quorum RTT 40, b->x 4. If b is the leader, it does not forward the request.
     assert epaxos_fast_ms(with_client, (0, 1, 2), 3) == 4 + 40 + 4
-    assert leader_based_ms(with_client, (0, 1, 2), 3, 1) == 4 + 40 + 4
+    assert direct_ms(with_client, (0, 1, 2), 3, 1) == 4 + 40 + 4
 
 
 def test_local_rtt_applies_only_between_client_and_replica() -> None:
     delays = load_topology("paxi-wan").delays_ns(local_rtt_ms=0.5)
     assert epaxos_fast_ms(delays, range(5), 2) == 65.5  # client at CA: 0.25 + 65 + 0.25
-    assert leader_based_ms(delays, range(5), 2, 2) == 65.5  # the leader is at the client's site
-    assert leader_based_ms(delays, range(5), 0, 2) == 130.25  # VA: 0.25 to its replica; CA responds directly
+    assert direct_ms(delays, range(5), 2, 2) == 65.5  # the leader is at the client's site
+    assert direct_ms(delays, range(5), 0, 2) == 130.25  # VA: 0.25 to its replica; CA responds directly
 
 
 def test_flexible_quorums_reduce_commit_latency() -> None:
     # FPaxos: a phase-2 quorum of two of five needs only CA's nearest, OR at 28.
     delays = load_topology("paxi-wan").delays_ns()
-    assert leader_based_ms(delays, range(5), 0, 2, quorum=2) == 65 + 28
+    assert direct_ms(delays, range(5), 0, 2, quorum=2) == 65 + 28
 
 
 def test_flexible_quorums_reduce_the_lower_bound() -> None:
@@ -111,7 +114,7 @@ def test_flexible_quorums_reduce_the_lower_bound() -> None:
 def test_a_quorum_that_cannot_be_formed_is_rejected(quorum: int) -> None:
     delays = load_topology("paxi-wan").delays_ns()
     with pytest.raises(ConfigError, match=rf"quorum of {quorum}"):
-        leader_based_ms(delays, range(5), 0, 2, quorum=quorum)
+        direct_ms(delays, range(5), 0, 2, quorum=quorum)
     with pytest.raises(ConfigError, match=rf"quorum of {quorum}"):
         floor_ms(delays, range(5), 0, quorum=quorum)
 
@@ -137,7 +140,7 @@ def test_no_closed_form_is_below_the_lower_bound() -> None:
         for client in clients:
             floor = floor_ms(delays, replicas, client)
             assert epaxos_fast_ms(delays, replicas, client) >= floor
-            assert all(leader_based_ms(delays, replicas, client, leader) >= floor for leader in replicas)
+            assert all(direct_ms(delays, replicas, client, leader) >= floor for leader in replicas)
 
 
 def test_the_lower_bounds_of_all_clients_share_their_paths() -> None:

@@ -171,14 +171,14 @@ def test_city_names_are_located(tmp_path: Path) -> None:
 
 
 def test_metadata_file_is_loaded(tmp_path: Path) -> None:
-    path = write(tmp_path, "source,destination,rtt_ms\nBerlin,Wien,13\n")
+    path = write(tmp_path, "source,destination,rtt_ms\nBonn,Wien,13\n")
     write(
         tmp_path, 'date = "2024"\n[places]\nWien = { name = "Wien", latitude = 48.2, longitude = 16.4 }\n', "mine.toml"
     )
     mine = load_topology(path)
     wien = mine.place("Wien")
     assert wien is not None
-    assert (mine.date, wien.latitude, mine.place("Berlin")) == ("2024", 48.2, None)
+    assert (mine.date, wien.latitude, mine.place("Bonn")) == ("2024", 48.2, None)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from consensus_bench.topology.deployment import resolve_sites
 
 def test_aws_2025_has_sixteen_asymmetric_pairs() -> None:
     aws = load_topology("aws-2025")
-    summary = summarise(aws, aws.sites, aws.sites)
+    summary = summarise(aws, aws.sites, aws.sites, "direct")
     assert (len(summary.links), len(summary.asymmetric)) == (528, 16)
     worst = summary.asymmetric[0]
     assert (worst.a, worst.b) == ("me-south-1", "us-west-2")
@@ -37,7 +37,7 @@ def test_latencies_of_remote_clients() -> None:
     # Leader in CA: 118 plus a quorum RTT of 85. Leader in VA: JP->CA 59, CA->VA 42.5, quorum RTT 85, VA->JP 94.
     # EPaxos: 118 plus CA's quorum RTT of 85. Lower bound, with VA responding: 59 + 42.5 + 94 = 195.5.
     paper = load_topology("epaxos-sosp13")
-    summary = summarise(paper.select(["CA", "VA", "EU", "JP"]), ["CA", "VA", "EU"], ["JP"])
+    summary = summarise(paper.select(["CA", "VA", "EU", "JP"]), ["CA", "VA", "EU"], ["JP"], "direct")
     mean = {(entry.protocol, entry.leader): entry.mean_ms for entry in summary.latencies}
     assert mean["multi-paxos, raft", "CA"] == 203
     assert mean["multi-paxos, raft", "VA"] == 280.5

@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.contract.output import writing
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.migrations.scenes import SCENES_FORMAT, migrate_scenes
 from consensus_bench.report.player.scene import Scene
 
 _SCENES_FILE: Final = "scenes.json"
 DEFERRED_FILE: Final = ".deferred-report.json"
 """Marks a folder whose scenes are still to be made."""
 LIVE: Final = "a live run cannot be repeated step by step; view its folder simulated/ instead"
-_FORMAT: Final = 3
-"""Format 2 adds ``Panel.roles`` and ``Leg.name``, and format 3 ``Panel.rival``."""
 
 
 class StoredScenes(msgspec.Struct):
@@ -27,7 +25,7 @@ class StoredScenes(msgspec.Struct):
     scenes: list[Scene] = []
     notes: list[str] = []
     run: str = ""
-    format: int = _FORMAT
+    format: int = SCENES_FORMAT
 
 
 def _identity(folder: Path) -> str:
@@ -50,22 +48,8 @@ def remove_scenes(folder: Path) -> None:
 def read_scenes(folder: Path) -> StoredScenes | None:
     """Read ``scenes.json``, or return None if it is missing, damaged or left over from other results."""
     try:
-        found = msgspec.json.decode((folder / _SCENES_FILE).read_bytes(), type=StoredScenes)
-    except (OSError, ValueError, RecursionError, msgspec.MsgspecError):
+        stored = migrate_scenes(msgspec.json.decode((folder / _SCENES_FILE).read_bytes(), type=dict[str, Any]))
+        found = msgspec.convert(stored, StoredScenes, str_keys=True)
+    except (OSError, LookupError, TypeError, ValueError, AttributeError, RecursionError, msgspec.MsgspecError):
         return None
-    if found.format == 1:
-        _upgrade(found)
-    if found.format in (1, 2):
-        found.format = _FORMAT
-    return found if (found.format, found.run) == (_FORMAT, _identity(folder)) else None
-
-
-def _upgrade(stored: StoredScenes) -> None:
-    """Infer the values that format 1 has only as text."""
-    for panel in (panel for scene in stored.scenes for panel in scene.panels):
-        for lane, label in enumerate(panel.lanes):
-            if found := re.fullmatch(r"(.*) \((witness|learner)\)", label, re.DOTALL):
-                panel.roles[lane] = (found[1], found[2])
-        for leg in panel.path:
-            if ":" in leg.text:
-                leg.name = leg.text.partition(":")[0]
+    return found if (found.format, found.run) == (SCENES_FORMAT, _identity(folder)) else None

@@ -14,6 +14,7 @@
 //   coasts    coastlines, as rings of [longitude, latitude]
 //   frame     the corners of the map
 //   plane     {size, positions} of a diagram that replaces the map if no site has coordinates; otherwise null
+/* global d3, data */
 const indexes = data.sites.map((_, i) => i);
 const regionOf = (site) => data.sites[site].region;
 const sitesIn = (region) => indexes.filter((i) => regionOf(i) === region);
@@ -88,8 +89,8 @@ function evaluate(down, choice = state) {
 
 // --- the page ------------------------------------------------------------------------------------------------------
 
-const name = (i) => data.sites[i].place;
-const fullName = (i) => `${name(i)} (${data.sites[i].code})`;
+const placeOf = (i) => data.sites[i].place;
+const fullName = (i) => `${placeOf(i)} (${data.sites[i].code})`;
 const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : "no majority");
 const kinds = data.demand.reads > 0 && data.demand.reads < 1 ? ["read", "write"] : [];
 const isPlaced = (i) => data.sites[i].longitude !== null;
@@ -217,7 +218,7 @@ function click(i) {
     : act === "users" && !users.includes(i) ? state.replicas : [];
   const unknown = needed.find((other) => roundTrip(i, other) === Infinity);
   if (unknown !== undefined) {
-    document.querySelector("#summary").textContent = `The topology has no round-trip time between ${name(i)} and ${name(unknown)}.`;
+    document.querySelector("#summary").textContent = `The topology has no round-trip time between ${placeOf(i)} and ${placeOf(unknown)}.`;
     return;
   }
   if (act === "replica" && !(state.replicas.length === 1 && state.replicas[0] === i)) state.replicas = toggled(state.replicas);
@@ -243,7 +244,7 @@ function typeShare(input, site) {
   const isValid = input.valueAsNumber > 0;
   input.setCustomValidity(isValid ? "" : "A share must be above 0.");
   d3.select("#bad-share").property("hidden", isValid)
-    .text(`A share must be a number above 0. ${name(site)} still counts with ${state.users[site]}.`);
+    .text(`A share must be a number above 0. ${placeOf(site)} still counts with ${state.users[site]}.`);
   if (!isValid) return;
   state.users[site] = input.valueAsNumber;
   show();
@@ -261,8 +262,8 @@ function show() {
   const [votersUp, voters] = [up, state.replicas].map((sites) => withRole(sites, VOTING).length);
   const [worst, longest] = now.worst;
   document.querySelector("#summary").textContent = Number.isFinite(now.mean)
-    ? `Mean latency: ${ms(now.mean)} ms. Slowest site: ${name(worst)}, ${ms(longest)} ms. ${state.replicas.length} replicas, ` +
-      (now.leader === null ? "no leader." : `leader in ${name(now.leader)}.`)
+    ? `Mean latency: ${ms(now.mean)} ms. Slowest site: ${placeOf(worst)}, ${ms(longest)} ms. ${state.replicas.length} replicas, ` +
+      (now.leader === null ? "no leader." : `leader in ${placeOf(now.leader)}.`)
     : votersUp >= majority(voters) ? "No replica that is up can lead: the cluster is unavailable."
       : `${votersUp} of ${voters} voters are up: the cluster has no majority and is unavailable.`;
   const usesLearners = data.demand.learners_forward || data.demand.read_by === "local";
@@ -270,9 +271,9 @@ function show() {
 
   const rows = d3.select("#users tbody").selectAll("tr").data([...now.latencies], ([site]) => site).join((enter) => {
     const row = enter.append("tr").attr("data-site", ([site]) => data.sites[site].code);
-    row.append("td").text(([site]) => name(site));
+    row.append("td").text(([site]) => placeOf(site));
     row.append("td").attr("class", "n").append("input").attr("type", "number").attr("min", 0).attr("step", "any")
-      .attr("aria-label", ([site]) => `share of ${name(site)}`)
+      .attr("aria-label", ([site]) => `share of ${placeOf(site)}`)
       .on("input", (event, [site]) => typeShare(event.target, site))
       .on("blur", (event, [site]) => event.target.validity.valid || leaveShare(event.target, site));
     for (const kind of ["latency", ...kinds]) row.append("td").attr("class", `n ${kind}`);
@@ -287,7 +288,7 @@ function show() {
   const losses = [...new Set(state.replicas.map(regionOf))].map((region) => [region, evaluate([...state.down, ...sitesIn(region)])]);
   const lost = d3.select("#losses tbody").selectAll("tr").data(losses).join("tr");
   lost.selectAll("td").data(([region, after]) => [region, ms(after.mean),
-    Number.isFinite(after.mean) ? `${name(after.worst[0])} ${ms(after.worst[1])}` : ""]).join("td")
+    Number.isFinite(after.mean) ? `${placeOf(after.worst[0])} ${ms(after.worst[1])}` : ""]).join("td")
     .attr("class", (_, column) => (column ? "n" : null)).text((text) => text);
   const choiceRows = d3.select("#choices tbody").selectAll("tr").data(data.choices).join((enter) => {
     const row = enter.append("tr");
@@ -387,7 +388,7 @@ function describe({ replicas, roles, leader, protocol, is_today }) {
   const regions = [...new Set(replicas)].sort((a, b) => (b === leader) - (a === leader));
   return regions.map((r, k) => {
     const there = replicas.filter((each) => each === r).length, role = protocol === "led" && (k ? roleName(roles[r]) : "leader");
-    return name(r) + (there > 1 ? ` ×${there}` : "") + (role ? ` (${role})` : "");
+    return placeOf(r) + (there > 1 ? ` ×${there}` : "") + (role ? ` (${role})` : "");
   }).join(", ") + (protocol === "led" ? "" : " (EPaxos)") + (is_today ? ": today" : "");
 }
 
@@ -402,7 +403,7 @@ function label(named) {
   const overlaps = (a) => taken.some((b) => a[0] < b[2] && b[0] < a[2] && a[1] < b[3] && b[1] < a[3]);
   dots.select("text").text("");
   dots.filter((i) => named.includes(i)).select("text").each(function (i) {
-    const half = 0.3 * size * name(i).length, aside = reach(i) + 6 + half;
+    const half = 0.3 * size * placeOf(i).length, aside = reach(i) + 6 + half;
     const [x, y] = position(i);
     const inward = Math.max(half + 1 - x, 0) + Math.min(width - half - 1 - x, 0); // near an edge of the map
     const choices = [[inward, -14], [inward, 14 + 0.7 * size], [aside, 0.35 * size], [-aside, 0.35 * size]];
@@ -411,7 +412,7 @@ function label(named) {
     const visible = choices.filter((choice) => !outside(box(choice)));
     const [dx, dy] = visible.find((choice) => !overlaps(box(choice))) || visible[0] || choices[0];
     taken.push(box([dx, dy]));
-    this.textContent = name(i);
+    this.textContent = placeOf(i);
     this.setAttribute("x", dx);
     this.setAttribute("y", dy);
   });
