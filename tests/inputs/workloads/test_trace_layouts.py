@@ -307,7 +307,7 @@ SETTINGS = {
     "time_column": 1, "operation_column": "op", "key_column": ["key", 2], "size_column": 5, "site_column": "none",
     "count_column": "none", "time_unit": "ms", "time_format": "%S", "time_resolution": 0, "max_gap": 0.5,
     "size_unit": 2, "max_size": "1KB", "operation_map": {"get": "swap", "*": "skip"}, "site_map": "*=Dublin",
-    "key_pattern": r"\d,?", "row_filter": {"op": "put"}, "delimiter": "comma",
+    "key_pattern": r"\d,?", "row_filter": {"op": "put"}, "delimiter": "comma", "time_zone": "UTC",
 }  # fmt: skip
 
 

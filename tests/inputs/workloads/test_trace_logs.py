@@ -102,37 +102,44 @@ def wall_clock(zone, start, step_s, count, form="%Y-%m-%d %H:%M:%S"):
         ("UTC", "2024-03-31 00:00", 600, 24),
     ],
 )
-def test_local_times_are_right_across_daylight_saving(zone, start, step_s, count, newest_first):
-    trace = parse(timed(wall_clock(zone, start, step_s, count)[:: -1 if newest_first else 1]))
+def test_local_times_need_their_zone_across_daylight_saving(zone, start, step_s, count, newest_first):
+    log = timed(wall_clock(zone, start, step_s, count)[:: -1 if newest_first else 1])
+    trace = parse(log, time_zone=zone)
     assert (seconds(trace), trace.warnings) == ([n * step_s for n in range(count)], ())
+    if zone == "UTC":
+        assert seconds(parse(log)) == seconds(trace)
+    else:
+        with pytest.raises(ConfigError, match=r"daylight saving.*time_zone"):
+            parse(log)
 
 
 def test_concatenated_logs_with_concurrent_requests_cross_the_repeated_hour():
     times = wall_clock("Europe/Paris", "2024-10-27 01:50", 60, 150)
-    times[69], times[70] = times[70], times[69]
-    times[129], times[130] = times[130], times[129]
-    assert seconds(parse(timed(times * 2), time_resolution="0")) == [60 * (n // 2) for n in range(300)]
+    times[75], times[76] = times[76], times[75]
+    trace = parse(timed(times * 2), time_resolution="0", time_zone="Europe/Paris")
+    assert seconds(trace) == [60 * (n // 2) for n in range(300)]
 
 
 @pytest.mark.parametrize("form", ["%H:%M:%S", "%H%M%S"])
 @pytest.mark.parametrize("start", ["2024-10-27 02:58", "2024-03-31 01:58"])
 def test_a_change_of_hour_without_dates_is_refused_by_name(start, form):
     with pytest.raises(ConfigError, match=r"t:26: .*daylight saving"):
-        parse(timed(wall_clock("Europe/Paris", start, 5, 60, form)))
+        parse(timed(wall_clock("Europe/Paris", start, 5, 60, form)), time_format=form, time_zone="Europe/Paris")
 
 
 def test_a_pause_of_an_hour_can_be_confirmed():
     log = timed(wall_clock("Europe/Paris", "2024-03-31 00:00", 1200, 12, "%H:%M:%S"))
-    with pytest.raises(ConfigError, match="max_gap=2h"):
+    with pytest.raises(ConfigError, match="time_zone=UTC"):
         parse(log)
-    assert seconds(parse(log, max_gap="2h"))[-1] == 11 * 1200 + 3600
+    assert seconds(parse(log, time_zone="UTC"))[-1] == seconds(parse(log, max_gap="2h"))[-1] == 11 * 1200 + 3600
 
 
-def test_an_unconfirmed_change_of_hour_gets_a_warning():
-    times = wall_clock("Europe/Paris", "2024-10-27 01:00", 600, 24)
-    for doubtful in (sorted(times), [time.replace("10-27", "07-10") for time in times]):
-        [warning] = parse(timed(doubtful)).warnings
-        assert "daylight saving" in warning
+def test_times_that_do_not_fit_their_zone_are_refused():
+    merged = sorted(wall_clock("Europe/Paris", "2024-10-27 01:00", 600, 24))
+    with pytest.raises(ConfigError, match=r"t:8: .*order of the rows"):
+        parse(timed(merged), time_zone="Europe/Paris")
+    with pytest.raises(ConfigError, match=r"t:8: .*skips"):
+        parse(timed(wall_clock("UTC", "2024-03-31 01:00", 600, 24)), time_zone="Europe/Paris")
 
 
 @pytest.mark.parametrize(
@@ -144,19 +151,45 @@ def test_an_unconfirmed_change_of_hour_gets_a_warning():
         ("10:40:00", 60, "%H%M%S"),
         ("14:10:50", 0.5, "%H%M%S.%f"),
         ("14:10:50", 1, "%H%M%S250"),
+        ("01:04:50", 1, "%H%M%S250"),
     ],
 )
-def test_numbers_in_the_form_hhmmss_are_times_of_day(start, step_s, form):
+def test_numbers_in_the_form_hhmmss_need_their_format(start, step_s, form):
     times = [time.lstrip("0") or "0" for time in wall_clock("UTC", f"2025-01-06 {start}", step_s, 36, form)]
-    trace = parse(timed(times))
+    with pytest.raises(ConfigError, match=r"HHMMSS.*time_format=%H%M%S"):
+        parse(timed(times))
+    trace = parse(timed(times), time_format=form.replace("250", "%f"))
     assert (seconds(trace), trace.warnings) == ([n * step_s for n in range(36)], ())
 
 
 def test_other_numbers_stay_seconds():
-    bursts = [141_000 + 100 * (n // 5) + n % 5 for n in range(30)]
-    for times in (bursts, range(141_000, 141_200, 5), range(0, 3000, 100)):
+    for times in (range(141_000, 141_200, 5), range(0, 3000, 100), range(141_000, 141_059)):
         assert seconds(parse(timed(times))) == [time - times[0] for time in times]
-    assert "HHMMSS" in parse(timed(bursts)).warnings[0]
+
+
+def test_a_load_that_pauses_like_a_clock_keeps_its_pauses():
+    times = [time for time in range(12_000, 12_300) if time % 100 < 60]
+    with pytest.raises(ConfigError, match="time_unit=s"):
+        parse(timed(times))
+    assert seconds(parse(timed(times), time_unit="s")) == [time - 12_000 for time in times]
+
+
+def test_times_and_sizes_are_written_as_in_flags():
+    trace = parse(["time,op,key,size", "59.5s,put,a,1K", "1m0.5s,put,b,1.5 MiB"])
+    assert (seconds(trace), trace.rows["size"].tolist()) == ([0, 1], [1024, 3 << 19])
+
+
+@pytest.mark.parametrize("keys", [("x²", "x2"), ("**a**", "a"), ("a&amp;b", "a&b"), ("a  b", "a b"), ("ﬁ", "fi")])
+def test_keys_that_differ_stay_apart(keys):
+    records = [{"time": time, "op": "put", "key": key} for time, key in enumerate(keys)]
+    for log in (records, ["time,op,key", *(f"{time},put,{key}" for time, key in enumerate(keys))]):
+        assert operations(parse(log)) == [("put", 0), ("put", 1)]
+
+
+def test_a_log_that_is_lined_up_with_tabs():
+    log = ["time\top\tkey\t\tsize", "0\tput\ta\t\t8", "1\tget\tuser:1000", "2\tput\tuser:1000\t24"]
+    assert parse(log).rows.tolist() == parse([re.sub("\t+", ",", line) for line in log]).rows.tolist()
+    assert parse(log).mean_size == 16
 
 
 def test_other_clocks_without_separators_need_a_format():

@@ -216,6 +216,42 @@ def test_csv_numbers_may_be_written_as_floats(tmp_path: Path, one: str) -> None:
     assert [(each.value, each.result) for each in read_history(tmp_path / "h.csv").operations] == [(1, None), (None, 1)]
 
 
+def csv_history(tmp_path: Path, rows: list[str], delimiter: str = ","):
+    path = tmp_path / "h.csv"
+    path.write_text("\n".join(row.replace("/", delimiter) for row in ["op/key/value/start/end", *rows]))
+    return [(each.key, each.value, each.result, each.invoked, each.answered) for each in read_history(path).operations]
+
+
+READ_WRITE_READ = [("a", None, None, 0, 1), ("a", 7, None, 2, 3), ("a", None, 7, 4, 5)]
+
+
+@pytest.mark.parametrize("delimiter", [",", ";", "\t", "|", " | ", " ", "\t\t"])
+@pytest.mark.parametrize("nil", ["null", "NULL", "Nil", "None", "NaN", "NA", "\\N"])
+def test_csv_may_have_any_delimiter_and_any_word_for_nil(tmp_path: Path, delimiter: str, nil: str) -> None:
+    rows = [f"get/a/{nil}/0.5/1.5", "put/a/7/2.0/3.5", "get/a/7/4.0/10"]
+    assert csv_history(tmp_path, rows, delimiter) == READ_WRITE_READ
+
+
+def test_a_csv_word_that_is_written_is_a_value_and_keys_stay_apart(tmp_path: Path) -> None:
+    rows = ["put/NA/None/1/2", "get/NULL/None/3/4", "put/x²/1/5/None", "put/x2/1/6/7"]
+    assert csv_history(tmp_path, rows) == [
+        ("NA", "None", None, 0, 1), ("NULL", None, "None", 2, 3), ("x²", 1, None, 4, None), ("x2", 1, None, 5, 6),
+    ]  # fmt: skip
+
+
+@pytest.mark.parametrize("form", ["{},5", "2026-03-04 09:00:00.{:02} +0000 UTC", "04-Mar-2026 09:00:{:02}"])
+def test_csv_times_may_have_the_forms_of_a_trace(tmp_path: Path, form: str) -> None:
+    times = map(form.format, (1, 2, 3, 9, 10, 11))
+    rows = [f"{start}/{next(times)}/{next(times)}" for start in ("get/a/", "put/a/7", "get/a/7,0")]
+    assert csv_history(tmp_path, rows, ";") == READ_WRITE_READ
+
+
+def test_a_csv_key_may_look_like_a_comment_or_hold_a_delimiter(tmp_path: Path) -> None:
+    rows = "# a|b,put,1,1,2\n#7|a,put,1,1,2\nu|8,put,1,3,4\nu|9,get,,5,6\n"
+    (tmp_path / "h.csv").write_text(f"key,op,value,start,end\n{rows}")
+    assert [each.key for each in read_history(tmp_path / "h.csv").operations] == ["#7|a", "u|8", "u|9"]
+
+
 def test_csv_times_that_a_spreadsheet_rounded_are_refused(tmp_path: Path) -> None:
     (tmp_path / "h.csv").write_text("op,value,start,end\nput,1,1.76E+18,1.76E+18\nget,,1.76E+18,1.76E+18\n")
     with pytest.raises(ConfigError, match=r"h\.csv:2: .*spreadsheet"):
