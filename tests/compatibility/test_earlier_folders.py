@@ -9,18 +9,18 @@ import pandas as pd
 import pytest
 from blank_figures import skip_reports
 from checking_helpers import slow_except
+from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
 
 import consensus_bench
 from consensus_bench.api.results import StudyResult
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.scenario import load_scenario, read_toml
+from consensus_bench.experiments.runs.other_releases import this_release
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.store import how_to_finish
-from consensus_bench.experiments.runs.other_releases import this_release
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from consensus_bench.inputs.workloads.sources import trace_of
 from consensus_bench.report.study.sections import next_command
 

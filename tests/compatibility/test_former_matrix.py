@@ -3,6 +3,7 @@
 import tomllib
 
 import pytest
+from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from released import unpack
 
 from consensus_bench.api.scenarios import read_scenario
@@ -14,7 +15,6 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import identity_of
 from consensus_bench.experiments.throughput.settings import Throughput
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from consensus_bench.reproduce.experiment import SHIPPED
 
 SITES = 'sites = ["London", "Paris", "Frankfurt"]'

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from consensus_bench.experiments.upgrades.scenarios import recorded_scenario, without_version
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.control import Snapshot
@@ -11,7 +12,6 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario, merged
 from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario, without_version
 from consensus_bench.simulation.operations import KINDS
 from consensus_bench.simulation.world import World
 

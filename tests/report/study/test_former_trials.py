@@ -2,7 +2,6 @@
 
 import pandas as pd
 import pytest
-
 from consensus_bench.report.study.former_trials import _with_other_sites
 
 
