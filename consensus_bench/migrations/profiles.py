@@ -43,7 +43,7 @@ def migrate_profile(stored: Any, version: int = PROFILE_VERSION, varied_keys: Co
     found = _machine(table, version)
     if isinstance(sites := found.get("sites"), Mapping):
         found["sites"] = {site: _site(given, version) for site, given in sites.items()}
-    if version < 4:
+    if version == 3:
         found = _with_second_costs(found, varied_keys)
 
     if not isinstance(stored, str):
@@ -134,21 +134,29 @@ def with_former_profiles(data: Mapping[str, Any], version: int) -> tuple[Data, b
     found = in_varied_tables(data, lambda table: _with_plain_names(table, version))
     if bases := values.get("profile.base"):  # each replaces the whole profile
         return found, not any(_former_costs(str(base), version) for base in bases)
+    at_sites = [name for key in values if key.startswith("profile.sites.") for name in values[key] if name in _SHIPPED]
+    has_site_costs = not any(_former_costs(name, version) for name in at_sites)
     names = [*map(str, values.get("profile", ()))]
     if not names:
         profile = migrate_profile(data.get("profile", _DEFAULT), version, keys)
-        return found if profile == data.get("profile", _DEFAULT) else {**found, "profile": profile}, True
+        if profile != data.get("profile", _DEFAULT):
+            found["profile"] = profile
+        return found, has_site_costs
 
-    first, *others = (_former_costs(name, version) for name in names)
-    stated = data.get("profile")
+    stated = found.pop("profile", None)
     overrides = dict(stated) if isinstance(stated, Mapping) and "name" not in stated else {}
-    is_shared = all(costs == first for costs in others)
-    if is_shared:
-        overrides = {key: value for key, value in first.items() if key != "base"} | overrides
-    if version < 4 and all(name == _DEFAULT or _is_disk_report(name) for name in names):
-        overrides = _with_second_costs(overrides, keys)
-    found.pop("profile", None)
-    return found | ({"profile": overrides} if overrides else {}), is_shared
+    first, *others = (_overrides_on(name, overrides, version, keys) for name in names)
+    is_shared = all(each == first for each in others)
+    if table := first if is_shared else overrides:
+        found["profile"] = table
+    return found, is_shared and has_site_costs
+
+
+def _overrides_on(name: str, overrides: Data, version: int, varied_keys: Collection[str]) -> Data:
+    """Return the ``overrides`` with which the varied profile ``name`` has its former costs."""
+    table: Data = migrate_profile({**overrides, "base": name}, version, varied_keys)
+    del table["base"]
+    return table
 
 
 def _with_plain_names(table: Mapping[str, Any], version: int, prefix: str = "") -> Data:

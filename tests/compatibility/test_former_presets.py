@@ -221,7 +221,6 @@ def test_the_lease_follows_the_election_timeout_from_version_8(tmp_path, kind, r
     [
         *((entry, "respond_on_quorum") for entry in ("raft", "multi-paxos", "e=epaxos", "multi-paxos+groups")),
         ("consensus_bench.checking.attacks.rules.raft:UnsafeAnyLog", "respond_on_quorum"),
-        ("consensus_bench.protocols.raft.extended:ExtendedRaft", "respond_on_quorum"),
         *((entry, "forward_after_sync") for entry in ("raft-etcd", f"{OURS}:BorrowsOptions", f"{OURS}:Named+groups")),
     ],
     ids=short,

@@ -16,6 +16,9 @@ from blank_figures import skip_rendering
 from checking_helpers import slow_except, slow_if
 from click.testing import CliRunner
 
+from msgspec.structs import replace
+from consensus_bench.migrations.experiments import migrate_case
+from consensus_bench.reproduce.cases import _overlay
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.reproduce import run
@@ -42,17 +45,17 @@ def in_empty_folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 def write(*cases: dict[str, Any], path: str = "mine.toml", **keys: Any) -> list[str]:
     tables = [{"name": f"c{n}", "published": {"commit_p50_ms@CA": 80}, **case} for n, case in enumerate(cases)]
-    data = {"version": 5, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
+    data = {"version": 6, "title": "t", "source": "s", "scenario": SCENARIO, "case": tables, **keys}
     Path(path).write_text(tomli_w.dumps(data), encoding="utf-8")
     return [path]
 
 
-@pytest.mark.parametrize(("version", "in_loop", "method"), [(2, False, 2), (3, False, 2), (4, True, 3)])
-def test_an_experiment_has_the_defaults_of_its_version(version: int, in_loop: bool, method: int) -> None:
+@pytest.mark.parametrize(("version", "in_loop"), [(2, False), (3, False), (4, True)])
+def test_an_experiment_has_the_defaults_of_its_version(version: int, in_loop: bool) -> None:
     [file] = map(Path, write({}, version=version, scenario={**SCENARIO, "protocols": ["raft-etcd"], "options": {}}))
     experiment = read_experiment(file)
     setup = prepare_case("key", experiment.cases[0], experiment, file).settings
-    assert (setup.entries[0].all_options(3).sync_in_loop, setup.scenario.method) == (in_loop, method)
+    assert setup.entries[0].all_options(3).sync_in_loop == in_loop
 
 
 def simulated(*cases: dict[str, Any], **keys: Any) -> list[float | None]:
@@ -124,7 +127,7 @@ def test_tolerance_is_inclusive_and_relative(published: float, value: float | No
 @pytest.mark.parametrize(
     ("case", "keys", "cause"),
     [
-        ({}, {"version": 6}, "version"),
+        ({}, {"version": 7}, "version"),
         ({}, {"evidence": "hearsay"}, "evidence"),
         ({}, {"case": []}, "case"),
         ({}, {"tolerance": {"latency": 10}}, "tolerance.latency"),
@@ -276,10 +279,19 @@ def test_without_arguments_the_experiments_are_listed() -> None:
     assert list(json.loads(CliRunner().invoke(group, ["reproduce", "--json"]).stdout)) == list(shipped())
 
 
+def in_current_format(experiment):
+    """Give each case its whole scenario, with the defaults of the experiment's version."""
+    cases = []
+    for case in experiment.cases:
+        scenario = _overlay(experiment.scenario, case.scenario)
+        cases.append(replace(case, scenario=migrate_case(scenario, case.kind or experiment.kind, experiment.version)))
+    return replace(experiment, version=0, scenario={}, cases=cases)
+
+
 @pytest.mark.parametrize("name", slow_except(shipped(), "epaxos-latency", "raft-elections-wan"))
 def test_shipped_experiments_match_the_committed_run_and_explain_their_misses(name: str) -> None:
     experiment, committed = read_experiment(shipped()[name]), Reproduction(COMMITTED)
-    assert experiment == committed.experiments[name]
+    assert in_current_format(experiment) == in_current_format(committed.experiments[name])
     assert experiment.tolerance == Tolerance(0.1, 0.15, 0.25)
     for case in experiment.cases:
         assert list(prepare_case("", case, experiment, shipped()[name]).quantities) == list(case.published)

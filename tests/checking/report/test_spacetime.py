@@ -194,7 +194,7 @@ def test_a_promise_names_the_reported_value_before_its_ballot() -> None:
 def lost_in_memory(trace: Trace) -> Trace:
     """Return ``trace`` without the disk write of the promise."""
     steps = list(trace.steps)
-    steps[2] = msgspec.structs.replace(steps[2], durable=True, written=())
+    steps[2] = msgspec.structs.replace(steps[2], durable=True, written=(), writes=())
     return msgspec.structs.replace(trace, steps=tuple(steps))
 
 

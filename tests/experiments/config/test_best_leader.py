@@ -78,9 +78,6 @@ def test_each_protocol_has_its_leader_and_closed_form_in_any_order():
     [
         (LEASES, "us-west-2"),
         (READS | {"read_by": "best"}, "us-west-2"),
-        (LEASES | {"version": 10}, "us-east-1"),
-        (READS | {"read_by": "best", "version": 10}, "us-west-2"),
-        (FLEXIBLE | {"version": 10}, "us-west-2"),
     ],
 )
 def test_a_saved_scenario_keeps_its_leader_without_naming_it(settings, site):

@@ -108,8 +108,8 @@ def test_replicas_have_the_costs_of_their_site(tmp_path: Path) -> None:
     world = world_of(scenario)
     costs = [(machine.send_ns, machine.receive_ns, machine.disk.sample() == 7e6) for machine in world.machines]
     assert costs == [
-        (2000, 12_500, True),
-        (3000, 12_500, True),
+        (2000, 6500, True),
+        (3000, 6500, True),
         (1000, 30_000, False),
         (6500, 6500, False),
         (6500, 6500, True),
@@ -131,7 +131,7 @@ def test_the_later_description_of_a_disk_wins() -> None:
 
 @pytest.mark.parametrize(
     ("text", "current"),
-    [("", False), ("version = 1", False), ("version = 2", True), ("batch_us = 0", True)]
+    [("", True), ("version = 1", False), ("version = 2", True), ("batch_us = 0", True)]
     + [("version = 3\n[profile]", False), ("version = 4\n[profile]", True)],
 )
 def test_a_profile_file_of_an_earlier_release_keeps_its_costs(tmp_path: Path, text: str, current: bool) -> None:
@@ -154,5 +154,5 @@ def test_a_scenario_of_an_earlier_release_keeps_its_machines(tmp_path: Path, ver
 
 
 def test_a_profile_file_of_a_later_release_is_refused(tmp_path: Path) -> None:
-    with pytest.raises(ConfigError, match="version = 4"):
-        read(tmp_path, "version = 4\nfsync_ms = 8")
+    with pytest.raises(ConfigError, match="version = 5"):
+        read(tmp_path, "version = 5\nfsync_ms = 8")

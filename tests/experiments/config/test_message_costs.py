@@ -1,4 +1,4 @@
-"""The default profile's costs of sending and receiving, and the inputs that keep their former values."""
+"""The default profile's costs of sending and receiving. Setting one changes no other, but stored files keep theirs."""
 
 import json
 from pathlib import Path
@@ -33,6 +33,7 @@ def _in_folder_with_profiles(tmp_path, monkeypatch):
     Path("disk.toml").write_text("version = 3\nfsync_ms = 8")
     Path("fast.toml").write_text("version = 3\nreceive_us = 4")
     Path("both.toml").write_text("version = 3\nreceive_us = 5\nsend_us = 3")
+    Path("new.toml").write_text("receive_us = 4")
 
 
 def costs(setup):
@@ -67,7 +68,7 @@ def leader_us_per_write(profile, **options):
     return world.machines[0].cpu_ns() / len(world.operations) / 1000
 
 
-@pytest.mark.parametrize(("profile", "is_even"), [("m5-large", True), ("m5-large@2", False)])
+@pytest.mark.parametrize(("profile", "is_even"), [("m5-large", True), ({"receive_us": 12.5, "send_us": 0.5}, False)])
 def test_a_further_message_costs_the_leader_about_as_much_sent_as_received(profile, is_even):
     """Per write, it sends and receives five. Commit messages add four sent, and thrifty quorums save two received."""
     plain = leader_us_per_write(profile)
@@ -83,29 +84,30 @@ def test_a_further_message_costs_the_leader_about_as_much_sent_as_received(profi
         ({}, "", EVEN),
         ("fio.txt", "", EVEN),
         ("disk.toml", "profile.execute_us=4", EVEN),
-        ({}, "profile.receive_us=4", (4, 0.5)),
-        ({}, "profile.send_us=4", (12.5, 4)),
-        ({}, "profile.receive_us=6.5", (6.5, 0.5)),
+        ({}, "profile.receive_us=4", (4, 6.5)),
+        ({}, "profile.send_us=4", (6.5, 4)),
+        ({}, "profile.receive_us=6.5", (6.5, 6.5)),
         ({}, "profile.receive_us=4 profile.send_us=6.5", (4, 6.5)),
-        ({"receive_us": 4}, "", (4, 0.5)),
+        ({"receive_us": 4}, "", (4, 6.5)),
         ({"receive_us": 4}, "profile.send_us=6.5", (4, 6.5)),
-        ({"base": "fio.txt", "receive_us": 4}, "", (4, 0.5)),
-        ("m5-large", "profile.receive_us=4", (4, 0.5)),
-        ("fio.txt", "profile.receive_us=4", (4, 0.5)),
-        ("disk.toml", "profile.receive_us=4", (4, 0.5)),
+        ({"base": "fio.txt", "receive_us": 4}, "", (4, 6.5)),
+        ("m5-large", "profile.receive_us=4", (4, 6.5)),
+        ("fio.txt", "profile.receive_us=4", (4, 6.5)),
+        ("disk.toml", "profile.receive_us=4", (4, 6.5)),
         ("fast.toml", "", (4, 0.5)),
-        (resolved("m5-large"), "profile.receive_us=4", (4, 0.5)),
+        ("new.toml", "", (4, 6.5)),
+        (resolved("m5-large"), "profile.receive_us=4", (4, 6.5)),
         ("both.toml", "profile.receive_us=4", (4, 3)),
         ("t2-small", "profile.receive_us=4", (4, 1)),
         ({}, "profile.sites.Tokyo.fsync_ms=4", EVEN),
-        ({}, "profile.sites.Tokyo.receive_us=4", (4, 0.5)),
+        ({}, "profile.sites.Tokyo.receive_us=4", (4, 6.5)),
         ({}, "profile.sites.Tokyo.receive_us=4 profile.send_us=3", (4, 3)),
         ({}, f"profile.sites.Tokyo.receive_us=4 profile.sites.{TOKYO}.send_us=3", (4, 3)),
-        ("zero", "profile.sites.Tokyo=m5-large profile.sites.Tokyo.receive_us=4", (4, 0.5)),
-        ("zero", "profile.sites.Tokyo=disk.toml profile.sites.Tokyo.receive_us=4", (4, 0.5)),
+        ("zero", "profile.sites.Tokyo=m5-large profile.sites.Tokyo.receive_us=4", (4, 6.5)),
+        ("zero", "profile.sites.Tokyo=disk.toml profile.sites.Tokyo.receive_us=4", (4, 6.5)),
     ],
 )
-def test_one_cost_alone_leaves_the_other_at_its_former_value(profile, settings, expected):
+def test_one_cost_changes_no_other(profile, settings, expected):
     scenario = with_flags({"profile": profile}, *settings.split())
     assert costs(prepare(scenario)) == expected
 
@@ -119,10 +121,10 @@ def test_one_cost_alone_leaves_the_other_at_its_former_value(profile, settings, 
 @pytest.mark.parametrize(
     ("profile", "vary", "expected"),
     [
-        ({}, {"profile.receive_us": [4, 6.5]}, [(4, 0.5), (6.5, 0.5)]),
+        ({}, {"profile.receive_us": [4, 6.5]}, [(4, 6.5), EVEN]),
         ({}, {"profile.receive_us": [6.5], "profile.send_us": [4, 6.5]}, [(6.5, 4), EVEN]),
         ({"sites": {"Tokyo": {"receive_us": 4}}}, {"profile.send_us": [3]}, [(4, 3)]),
-        ({"receive_us": 4}, {"profile": ["m5-large", "fio.txt", "zero"]}, [(4, 0.5), (4, 0.5), (4, 0)]),
+        ({"receive_us": 4}, {"profile": ["m5-large", "fio.txt", "zero"]}, [(4, 6.5), (4, 6.5), (4, 0)]),
     ],
 )
 def test_a_study_and_its_saved_scenario_have_the_same_costs(profile, vary, expected):
@@ -141,8 +143,6 @@ def test_a_study_and_its_saved_scenario_have_the_same_costs(profile, vary, expec
         {"profile": {"base": "fio.txt"}},
         {"profile": {"base": "zero", "sites": {"Tokyo": "m5-large"}}},
         {"vary": {"profile": "m5-large; fio.txt"}},
-        {"vary": {"profile": {"sites": {"Tokyo": "m5-large"}}}},
-        {"vary": {"profile.sites.Tokyo": ["m5-large", "fio.txt"]}},
         {"points": [{"profile": "fio.txt"}]},
     ],
     ids=str,
@@ -153,6 +153,45 @@ def test_a_scenario_has_the_costs_of_its_version(keys, version, expected):
     assert {*studied(data)} == {*studied(read_toml(Path("saved.toml")))} == {expected}
 
 
+@pytest.mark.parametrize(
+    ("keys", "stored", "current"),
+    [
+        ({"profile": {"receive_us": 4}}, (4, 0.5), (4, 6.5)),
+        ({"profile": {"base": "fio.txt", "send_us": 4}}, (12.5, 4), (6.5, 4)),
+        ({"profile": {"base": "t2-small", "receive_us": 4}}, (4, 1), (4, 1)),
+        ({"profile": {"sites": {"Tokyo": {"receive_us": 4}}}}, (4, 0.5), (4, 6.5)),
+        ({"profile": {"sites.Tokyo.receive_us": 4}}, (4, 0.5), (4, 6.5)),
+        ({"profile": {"send_us": 3, "sites": {"Tokyo": {"receive_us": 4}}}}, (4, 3), (4, 3)),
+        ({"profile": {"base": "zero", "sites": {"Tokyo": {"base": "m5-large", "send_us": 4}}}}, (12.5, 4), (6.5, 4)),
+        ({"vary": {"profile.receive_us": [4]}}, (4, 0.5), (4, 6.5)),
+        ({"profile": resolved("m5-large"), "vary": {"profile": {"receive_us": [4]}}}, (4, 0.5), (4, 6.5)),
+        ({"vary": {"profile.sites.Tokyo.send_us": [4]}}, (12.5, 4), (6.5, 4)),
+        ({"points": [{"profile.send_us": 4}]}, (12.5, 4), (6.5, 4)),
+        ({"profile": {"receive_us": 4}, "vary": {"profile": ["m5-large", "fio.txt"]}}, (4, 0.5), (4, 6.5)),
+    ],
+    ids=str,
+)
+def test_only_a_stored_scenario_gets_the_second_cost_that_it_ran_with(keys, stored, current):
+    assert {*studied(read_toml(written(version=14, **keys)))} == {stored}
+    assert {*studied(read_toml(written(version=15, **keys)))} == {*studied(read_toml(written(**keys)))} == {current}
+
+
+@pytest.mark.parametrize(
+    ("version", "keys"),
+    [
+        (11, {"vary": {"profile": ["m5-large", "zero"]}}),
+        (11, {"vary": {"profile.sites.Tokyo": ["m5-large", "fio.txt"]}}),
+        (14, {"profile": {"receive_us": 4}, "vary": {"profile": ["m5-large", "zero"]}}),
+        (14, {"vary": {"profile": ["m5-large@2", "m5-large"]}}),
+    ],
+    ids=str,
+)
+def test_a_study_says_so_if_no_setting_can_keep_the_costs_of_its_profiles(version, keys):
+    notes = []
+    first, _ = studied(read_toml(written(version=version, **keys), notes.append))
+    assert (first[1], sum("today's costs" in note for note in notes)) == (6.5, 1)
+
+
 def test_an_earlier_study_keeps_an_even_split_of_its_own():
     own = {"receive_us": 6.5, "send_us": 6.5}
     assert studied(read_toml(written(version=11, profile=own, vary={"profile.receive_us": [4]}))) == [(4, 6.5)]
@@ -161,7 +200,7 @@ def test_an_earlier_study_keeps_an_even_split_of_its_own():
 @pytest.mark.parametrize("body", ["batch_us = 0", 'base = "zero"\nsites.Tokyo = "m5-large"'])
 @pytest.mark.parametrize(
     ("header", "expected"),
-    [("", FORMER), ("version = 2", FORMER), ("version = 3", EVEN)]
+    [("", EVEN), ("version = 2", FORMER), ("version = 3", EVEN)]
     + [("version = 11\n[profile]", FORMER), ("version = 12\n[profile]", EVEN)],
 )
 def test_a_profile_file_has_the_costs_of_its_version(header, body, expected):
@@ -188,10 +227,3 @@ def test_diff_names_the_new_default_unless_the_baselines_scenario_ran(kind):
     assert changed_defaults(baseline, folder("own", "0.13.0", kind, profile={"send_us": 3})) == []
 
 
-def test_an_earlier_folder_takes_its_command_and_its_scenario_but_no_other_profile():
-    earlier = folder("earlier", "0.12.0", "compare", profile="m5-large")
-    scenario = json.loads((earlier / "manifest.json").read_text())["scenario"]
-    for profile in ("m5-large", "m5-large@2"):
-        check_folder_matches(earlier, scenario | {"profile": profile})
-    with pytest.raises(ConfigError, match="differs in profile"):
-        check_folder_matches(earlier, scenario | {"profile": "m5-large@1"})

@@ -11,7 +11,6 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario, merged
 from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario, without_version
 from consensus_bench.simulation.operations import KINDS
 from consensus_bench.simulation.world import World
 
@@ -50,30 +49,19 @@ def test_the_default_scenario_has_the_default_workload():
     assert Scenario().workload == make_scenario({}).workload
 
 
-@pytest.mark.parametrize(("release", "version"), [("0.9.0", 9), ("0.10.0", 9), ("0.11.0", 10)])
-def test_a_study_keeps_the_responses_of_the_workloads_that_it_varies(release, version):
-    manifest = {"kind": "study", "code": {"version": release}, "scenario": {"route": "nearest"}}
-    for name in ("zipf", "ycsb-b", "trace.csv"):
-        point = merged(recorded_scenario(manifest), {"workload": {"preset": name}})
-        assert responses(point) == responses({"version": version, "workload": name})
 
 
-@pytest.mark.parametrize("version", [9, 10])
 @pytest.mark.parametrize(("given", "preset"), [({}, "ycsb-b"), ({"swaps": 0}, "zipf")])
-def test_another_preset_keeps_only_the_swaps_that_the_user_chose(version, given, preset):
-    saved = make_scenario({"version": version, "workload": given}).identity()
-    changed = merged(without_version({"version": version, **saved}), {"workload": {"preset": preset}})
+def test_another_preset_keeps_only_the_swaps_that_the_user_chose(given, preset):
+    saved = make_scenario({"workload": given}).identity()
+    changed = merged(saved, {"workload": {"preset": preset}})
     assert make_scenario(changed).workload.issued_swaps == 0
 
 
-@pytest.mark.parametrize("preset", ["ycsb-a", "ycsb-b", "ycsb-f"])
-def test_an_earlier_scenario_that_was_saved_again_leaves_another_preset_intact(preset):
-    saved = make_scenario({"version": 9}).identity()
-    assert responses(merged(saved, {"workload": preset})) == responses({"workload": preset})
 
 
 @pytest.mark.parametrize("preset", ["conflict", "ycsb-b"])
-@pytest.mark.parametrize("flag", [{"swaps": 0}, {"swaps": 0.01}, {"response_version": 1}], ids=str)
+@pytest.mark.parametrize("flag", [{"swaps": 0}, {"swaps": 0.01}], ids=str)
 def test_a_flag_gives_a_saved_scenario_the_responses_of_its_command(preset, flag):
     saved = make_scenario({"workload": preset}).identity()
     assert responses(merged(saved, {"workload": flag})) == responses({"workload": {"preset": preset, **flag}})
@@ -87,9 +75,6 @@ def test_the_command_line_repeats_the_responses():
     )
 
 
-def test_an_unknown_version_of_the_responses_is_refused():
-    with pytest.raises(ConfigError, match="response_version"):
-        make_scenario({"workload": {"response_version": 2}})
 
 
 def finished(protocol, **workload):

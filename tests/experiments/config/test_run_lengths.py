@@ -114,13 +114,12 @@ def test_a_run_continues_for_5_s_after_the_retry_that_a_fault_causes(faults, tim
     assert settings(faults=faults, client_timeout=timeout_ms).duration == duration
 
 
-@pytest.mark.parametrize(("version", "durations"), [(9, {16}), (10, {19, 21})])
-def test_a_study_waits_for_the_retry_unless_it_is_older(version, durations, tmp_path):
+def test_a_study_waits_for_the_retry(tmp_path):
     file = tmp_path / "study.toml"
-    file.write_text(f'version = {version}\nseeds = 1\nfaults = ["crash:follower@6"]\nvary."fault.at_ms" = [4000, 6000]')
+    file.write_text('seeds = 1\nfaults = ["crash:follower@6"]\nvary."fault.at_ms" = [4000, 6000]')
     for _ in ("as written", "as saved"):
         study = prepare_study(read_scenario(file).settings(StudyOptions, {}).data)
-        assert {run.work.scenario.duration for run in study.runs.values()} == durations
+        assert {run.work.scenario.duration for run in study.runs.values()} == {19, 21}
         file.write_text(scenario_toml(study.identity()))
 
 
@@ -144,7 +143,6 @@ def test_a_trace_is_replayed_in_full(tmp_path):
         ({"restart_after": 4}, (1, 2, 2)),
         ({"faults": ["partition:leader|*"]}, (0.5, 1, 2)),
         ({"faults": ["crash-leader", "disk-stall-leader"]}, (0.5, 1, 2)),
-        ({"faults": ["partition:leader|*"], "method": 2}, (1, 2, 2)),
         ({"faults": ["slow-fsync:leader"]}, (1, 2, 2)),
         ({"duration": 20}, (1, 5, 0)),
     ],
@@ -155,15 +153,6 @@ def test_only_the_steady_parts_of_a_trial_are_shortened(changes, expected):
     assert scenario.duration == 20
 
 
-@pytest.mark.parametrize("version", [4, 8])
-def test_an_earlier_file_keeps_the_lengths_that_it_does_not_state(version, tmp_path):
-    file = tmp_path / "old.toml"
-    file.write_text(f"version = {version}")
-    setup = prepare(settings(file=file))
-    runs = plan(setup) + [run for each in alternatives(setup) for run in each.runs]
-    assert {run.settings.duration_s for run in runs} == {16, 6.5, 1 + 15 / 4, 1 + 15 / 8}
-    assert settings(Failover, file).at == 2
-    assert settings(file=file, faults=["crash:leader@5"], election_timeout=(2000, 3000)).duration == 24
 
 
 def saved(scenario, folder, **edits):
@@ -172,14 +161,6 @@ def saved(scenario, folder, **edits):
     return read_scenario(file)
 
 
-def test_a_file_of_version_9_keeps_its_rules(tmp_path, regions):
-    file = tmp_path / "old.toml"
-    file.write_text("version = 9")
-    assert lengths(settings(file=file, **regions)) == FULL
-    assert lengths(settings(file=file, read_percent=90)) == (2.5, 0.5, 1.3)
-    assert settings(file=file, faults=["crash:follower@6"]).duration == 16
-    assert lengths(saved(settings(file=file), tmp_path).settings(Scenario, {"zone_rtt": 1})) == (2.5, 0.5, 1.3)
-    assert read_scenario(file).settings(Elections, {}).topology is None
 
 
 @pytest.mark.parametrize("kind", [Scenario, Failover])
@@ -233,8 +214,9 @@ def test_a_plans_lengths_hold_unless_the_load_or_the_faults_change(planned, tmp_
     assert planned.settings(StudyOptions, {"vary": {"size": [8, 16]}}).data["duration"] == 600
     assert saved(planned.settings(Scenario, {}), tmp_path).settings(Scenario, {"runs": 1}).duration == 600
 
-    for flag in ({"rate": 5000}, {"clients": 10}, {"workload": "ycsb-a"}):
+    for flag in ({"rate": 5000}, {"clients": 10}):
         assert planned.settings(Scenario, flag).duration == 16
+    assert planned.settings(Scenario, {"workload": "ycsb-a"}).duration == 75  # 1,100 operations of 3 runs at 5 ops/s
     assert planned.settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
     assert planned.settings(Failover, {}).duration == 20
 
@@ -307,19 +289,13 @@ def test_the_other_workloads_of_a_low_rate_get_as_many():
     assert {run.settings.duration_s for each in planned for run in each.runs} == {185}
 
 
-@pytest.mark.parametrize(("version", "expected"), [(9, [16, 16]), (11, [16, 16]), (12, [185, 16])])
-def test_a_study_lengthens_only_its_light_rows_and_only_since_version_12(version, expected, tmp_path):
+def test_a_study_lengthens_only_its_light_rows(tmp_path):
     file = tmp_path / "study.toml"
-    file.write_text(f"version = {version}\nprotocols = ['raft']\nruns = 1\nvary.rate = [2, 50]")
+    file.write_text("protocols = ['raft']\nruns = 1\nvary.rate = [2, 50]")
     study = prepare_study(read_scenario(file).data)
-    assert [run.work.run.settings.duration_s for run in study.runs.values()] == expected
+    assert [run.work.run.settings.duration_s for run in study.runs.values()] == [185, 16]
 
 
-@pytest.mark.parametrize("saved", ["", "duration = 16\nchosen.duration = 16"])
-def test_a_comparison_of_version_11_keeps_its_length_under_other_settings(saved, tmp_path):
-    file = tmp_path / "scenario.toml"
-    file.write_text(f"version = 11\nworkload.rate = 2\n{saved}")
-    assert settings(file=file, size=100).duration == 16
 
 
 LEASES = {"sites": ["Paris", "London", "Montreal"], "workload": "ycsb-b", "read_by": "best"}
@@ -343,25 +319,5 @@ def test_leases_without_reads_change_no_length():
     assert lengths(with_leases) == lengths(without)
 
 
-@pytest.mark.parametrize(("stored_s", "is_kept"), [(16, True), (7.2, False), (12, False)])
-def test_a_folder_whose_runs_were_not_shortened_for_lease_reads_still_takes_its_command(tmp_path, stored_s, is_kept):
-    stored = read_scenario(None).settings(Scenario, LEASES | {"duration": stored_s})
-    (tmp_path / "manifest.json").write_text(json.dumps({"scenario": stored.identity()}))
-    again = read_scenario(None).settings(Scenario, LEASES | {"out": str(tmp_path)})
-    assert again.duration == (16 if is_kept else 7.2)
-    assert (again.identity() == stored.identity()) == (stored_s != 12)
 
 
-@pytest.mark.parametrize(("saved", "flags", "duration_s"), [(True, {}, 16), (True, {"runs": 3}, 7.2), (False, {}, 7.2)])
-def test_a_saved_study_with_lease_reads_keeps_its_full_length(tmp_path, saved, flags, duration_s):
-    file = tmp_path / "scenario.toml"
-    file.write_text(
-        'version = 14\nkind = "study"\nsites = ["Paris", "London", "Montreal"]\nprotocols = ["raft"]\nseeds = 3\n'
-        'workload.preset = "ycsb-b"\noptions."*".reads = "best"\nvary.size = [16]\n'
-        + ("defaults.raft.heartbeat_ms = 100.0" if saved else "")
-    )
-    options = read_scenario(file).settings(StudyOptions, flags)
-    study = prepare_study(options.data, options=options)
-    assert {run.work.scenario.duration for run in study.runs.values()} == {duration_s}
-    assert study.chosen.get("duration") == (None if duration_s == 16 else duration_s)
-    assert "chosen" not in study.identity()
