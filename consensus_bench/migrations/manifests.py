@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from consensus_bench.migrations.defaults import FIRST_RELEASE, SECOND_RELEASE, former_options
 from consensus_bench.migrations.nested import Data, needs_topology
-from consensus_bench.migrations.profiles import PROFILE_VERSION, with_former_profiles
+from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 from consensus_bench.migrations.scenarios import with_dropping_links, without_switches
 
 MANIFEST_FORMAT: Final = 2
@@ -99,11 +99,14 @@ def _scenario_format(stored: Mapping[str, Any]) -> int:
 def _scenario(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> Data:
     if _is_first_release(stored):
         scenario = with_dropping_links(scenario)
-    found, _ = with_former_profiles(without_switches(scenario), PROFILE_VERSION)  # it expands the numbered names
+    found = without_switches(scenario)
     if needs_topology({"kind": stored.get("kind"), **found}):
         found["topology"] = "aws-2025"
     has_clients = "elections" not in (stored.get("kind"), scenario.get("kind"))
-    return {"route": "direct", **found} if has_clients else found
+    if not has_clients:
+        return found
+    found, _ = with_former_profiles(found, profile_format(_scenario_format(stored)))
+    return {"route": "direct", **found}
 
 
 def _definitions(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, str]:

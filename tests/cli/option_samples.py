@@ -95,7 +95,6 @@ SHARED: dict[str, list[Sample]] = {
     "--conflict": [None, "100"],
     "--zipf-constant": [None, "1.2"],
     "--read-percent": [None, "50"],
-    "--reads": [None, "0.5"],
     "--read-by": [None, "lease"],
     "--election-timeout": [None, "800,1600"],
     "--heartbeat": [None, "50"],
@@ -320,7 +319,7 @@ MODES = {
             "--vary": [("trials=3", "election_timeout=300,600;400,800"), "trials=1,3"],
         },
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
-        "--conflict --read-percent --reads --size --duration --warmup --jitter --profile --local-rtt "
+        "--conflict --read-percent --size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --process --route --read-by --witnesses --learners "
         "--preferred-leaders --zipf-constant --locality",
     ),

@@ -76,7 +76,7 @@ def test_every_flag_reaches_the_scenario() -> None:
         "--load-rates 1,2.5 --load-duration 6 --conflict-levels off --conflict-duration 8 --sweep-warmup 0.25 "
         "--sweep-runs 2 --set raft.pre_vote=true --set x.rules=sosp13 --set workload.think_ms=3 --jobs 4 "
         "--out somewhere --fault crash:leader@3+1 --nemesis safe --table-unit us --process mine.py:probe "
-        "--limit p99_ms=9 --route leader --method 1 --witnesses a --learners c --preferred-leaders b "
+        "--limit p99_ms=9 --route leader --witnesses a --learners c --preferred-leaders b "
         "--min-distance 500"
     )
     found = scenario_of(*args.split())
@@ -96,7 +96,7 @@ def test_every_flag_reaches_the_scenario() -> None:
             "warmup": 2,
             "jitter": "none", "profile": "zero", "local_rtt_ms": 0.5, "zone_rtt_ms": 0.7, "client_timeout_ms": 700,
             "load_rates": [1, 2.5], "load_duration": 6, "conflict_levels": [], "conflict_duration": 8,
-            "sweep_warmup": 0.25, "sweep_seeds": 2, "route": "leader", "method": 1, "jobs": 4, "out": "somewhere",
+            "sweep_warmup": 0.25, "sweep_seeds": 2, "route": "leader", "jobs": 4, "out": "somewhere",
             "faults": ["crash:leader@3+1"], "nemesis": {"kinds": []}, "table": {"unit": "us"},
             "processes": ["mine.py:probe"], "limits": ["p99_ms=9"],
             "witnesses": ["a"], "learners": ["c"], "preferred_leaders": ["b"], "min_distance_km": 500,
@@ -135,7 +135,7 @@ def test_runs_and_their_seeds() -> None:
 @pytest.mark.parametrize(
     ("line", "expected"),
     [
-        ("compare --seeds 3,4 --reads 0.25 --sweep-seeds 2", {"seeds": "3,4", "reads": 0.25, "sweep_seeds": 2}),
+        ("compare --seeds 3,4 --sweep-seeds 2", {"seeds": "3,4", "sweep_seeds": 2}),
         ("failover --trials 3", {"seeds": "3"}),
         ("elections --trials 9 --servers 3", {"trials": "9", "servers": 3}),
         ("elections --nodes 3", {"servers": 3}),

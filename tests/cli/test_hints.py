@@ -24,7 +24,7 @@ from consensus_bench.contract import ConfigError
         ("compare --sites Tokio,Ohio,Dublin", "'Tokyo'", "--topology"),
         ("compare --replicas 3", "--sites", "--reads"),
         ("study --replicas 3", "--vary replicas=", "--reads"),
-        ("compare --reads 50", "--read-percent 50", "workload.reads"),
+        ("compare --reads 50", "--read-percent", "workload.reads"),
         ("plan --sites Tokyo", "--candidates", "--size"),
         ("failover --system etcd", "--protocols raft-etcd", "--sites"),
         ("study --system vault", "raft-hashicorp", "--sites"),

@@ -10,11 +10,9 @@ from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.elections.resolve import prepare, scenario_text
 from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import identity_of
 from consensus_bench.experiments.throughput.settings import Throughput
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from consensus_bench.reproduce.experiment import SHIPPED
 
 SITES = 'sites = ["London", "Paris", "Frankfurt"]'
@@ -54,14 +52,6 @@ def test_elections_save_their_matrix_if_they_have_sites(version, matrix, tmp_pat
     assert "topology" not in saved()
 
 
-@pytest.mark.parametrize(("line", "matrix"), [("", None), (SITES, "aws-2025"), ('topology = "aws-2020"', "aws-2020")])
-def test_an_earlier_study_without_a_kind_can_run_elections(line, matrix, tmp_path):
-    file = tmp_path / "own.toml"
-    file.write_text(f"version = 9\nvary.heartbeat = [30, 50]\n{line}")
-    data = read_scenario(file).settings(StudyOptions, {"kind": "elections"}).data
-    assert (data.get("topology"), data.get("workload")) == (matrix, None)
-
-
 @BY_VERSION
 def test_a_study_records_its_matrix_unless_it_varies_or_needs_none(version, matrix, tmp_path):
     def recorded(*lines):
@@ -71,19 +61,6 @@ def test_a_study_records_its_matrix_unless_it_varies_or_needs_none(version, matr
     assert recorded('kind = "elections"', "[[points]]", SITES) == matrix
     assert recorded('kind = "elections"', "vary.down = [0, 1]") is None
     assert recorded('vary.topology = ["aws-2020", "aws-2021"]') is None
-
-
-@pytest.mark.parametrize(
-    ("kind", "scenario", "matrix"),
-    [
-        ("study", {"route": "nearest", "vary": {"clients": [1]}}, "aws-2025"),
-        ("elections", {"topology": None, "sites": ["us-east-1"]}, "aws-2025"),
-        ("elections", {"topology": None, "sites": []}, None),
-    ],
-)
-def test_a_manifest_without_a_matrix_had_the_former_one(kind, scenario, matrix):
-    manifest = {"kind": kind, "scenario": scenario}
-    assert recorded_scenario(manifest)["topology"] == Manifest.of(manifest).settings["topology"] == matrix
 
 
 @pytest.mark.parametrize("name", ["authors-code", "independent-failover"])

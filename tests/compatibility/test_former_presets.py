@@ -170,7 +170,7 @@ def test_diff_names_them_without_importing_the_class(tmp_path, kind, entry):
     for version in (5, 6):
         options = recorded_by_release("raft-etcd", version)
         scenario = {"protocols": [entry], "route": "nearest"}
-        manifest = {"kind": kind, "code": {"version": f"0.{version}.0"}, "scenario": scenario}
+        manifest = {"format": 1, "kind": kind, "code": {"version": f"0.{version}.0"}, "scenario": scenario}
         (folder := tmp_path / str(version)).mkdir()
         if kind == "elections":
             label = "raft-etcd" if "=" in entry else entry

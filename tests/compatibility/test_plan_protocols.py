@@ -1,4 +1,4 @@
-"""``plan --system`` lists the system's preset first, as in 0.6.0, and keeps the protocols that 0.5.0 listed."""
+"""``plan --system`` lists the system's preset first, and keeps the protocols that the user names."""
 
 import json
 

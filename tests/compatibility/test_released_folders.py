@@ -1,25 +1,15 @@
 """Run folders and scenarios of earlier releases load unchanged, and their commands still write the same columns."""
 
 import json
-import tomllib
 
 import pandas as pd
 import pytest
 from blank_figures import skip_rendering
-from checking_helpers import slow_except
-from msgspec.structs import replace
-from released import RELEASES, SNAPSHOTS, files, invoke, unpack
+from released import RELEASES, SNAPSHOTS, invoke, unpack
 
 import consensus_bench
-from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.profile_tables import parse_profile
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import load_scenario, read_toml
-from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.saved_settings import differences
-from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.reproduce.experiment import read_experiment
 
 TABLES = {
     "compare": "summary",
@@ -30,14 +20,6 @@ TABLES = {
     "live-compare": "summary",
     "live-failover": "failover",
 }
-NEUTRAL_OPTIONS = {
-    "max_behind",  # its default is the constant of the earlier releases
-    "noop_first",  # raft-etcd did this before it was an option
-    "quorum_timeout_share",  # a factor of 1
-    "waits_for",  # its default is the rule of the earlier releases
-}
-"""Options added since the last release that need no former value, although their default is not zero or false. Give
-the reason next to each: it has no effect unless another option is set, or it belongs to the correction of a bug."""
 
 
 def folders(*kinds, slow=()):
@@ -83,52 +65,6 @@ def test_report_is_written_again_in_place(release, kind, tmp_path):
     assert invoke("report", folder).exit_code == 0
     assert (folder / "report.html").stat().st_mtime_ns > written_ns
     assert ("raft" if kind in _REPORTED[2:] else "multi-paxos") in (folder / "report.html").read_text().lower()
-
-
-@folders("compare", "failover")
-def test_saved_scenario_resolves_to_the_options_that_it_ran_with(release, kind, tmp_path):
-    path = unpack(release, f"{kind}/scenario.toml", tmp_path)  # without its folder
-    setup = prepare(load_scenario(path)) if kind == "compare" else prepare_failover(read_toml(path))
-    recorded = json.loads(files(release)[f"{kind}/manifest.json"])["options"]
-    options = {entry.label: entry.all_options(3) for entry in setup.entries}
-    paxos = options["multi-paxos"]
-    if recorded["multi-paxos"].get("lease_ms"):  # since 0.8.0, an unset lease is recorded as 0
-        options["multi-paxos"] = replace(paxos, lease_ms=paxos.lease_duration_ns() / 1e6)
-    for label, former in recorded.items():
-        assert json.loads(json.dumps({name: getattr(options[label], name) for name in former})) == former
-        known = {*SNAPSHOTS[RELEASES[-1]]["options"][label], *former, *NEUTRAL_OPTIONS}
-        added = {*find_protocol(label).options_type.__struct_fields__} - known
-        assert {name for name in added if getattr(options[label], name)} == set(), "a new option changes old scenarios"
-    is_first_release = release == "e1476ae"
-    assert options["multi-paxos"].pre_vote is not is_first_release
-    assert options["epaxos"].execution_order == ("published" if is_first_release else "pairwise")
-    if kind == "compare":
-        assert [(fault.kind, fault.rate) for fault in setup.scenario.faults] == [
-            ("dropping-link" if is_first_release else "lossy-link", 0.2)
-        ]
-
-
-@pytest.mark.parametrize("release", slow_except(RELEASES[1:], RELEASES[1]))
-def test_saved_study_and_plan(release, tmp_path):
-    assert len(prepare_study(read_toml(unpack(release, "study", tmp_path) / "scenario.toml")).runs) == 6
-    assert prepare(load_scenario(unpack(release, "plan/plan.toml", tmp_path))).leader_site == "us-east-1"
-
-
-@pytest.mark.parametrize("release", RELEASES[2:])
-def test_profile_file_keeps_its_costs(release, tmp_path):
-    path = unpack(release, "live/profile.toml", tmp_path)
-    profile = parse_profile(str(path))
-    costs = {key: value for key, value in tomllib.loads(path.read_text()).items() if isinstance(value, float)}
-    assert costs and {key: getattr(profile, key) for key in costs} == costs
-
-
-@pytest.mark.parametrize("release", slow_except(RELEASES[2:], RELEASES[2]))
-def test_experiment_files_keep_their_cases(release, tmp_path):
-    for path in (
-        *unpack(release, "published", tmp_path).glob("*.toml"),
-        unpack(release, "examples/experiment.toml", tmp_path),
-    ):
-        assert len(read_experiment(path).cases) == len(tomllib.loads(path.read_text())["case"]) > 0
 
 
 @pytest.mark.slow

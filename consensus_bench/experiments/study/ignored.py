@@ -35,7 +35,7 @@ def ignored_in_study(
     sweeps = [key for key in NO_SWEEPS if study.get(key) and study[key] != "auto"]
     sentences += [not_used_by(StudyOptions.command, StudyOptions.declared()[key]) for key in sweeps]
 
-    if table_at(study, "workload").get("equal_loads") is True:  # a scenario of version 12 may imply it
+    if table_at(study, "workload").get("equal_loads") is True:
         remedy = "add --set workload.equal_loads=false"
         sentences += [f"{key} has no effect on the sites' loads; {remedy}" for key in varied if site_of_share(key)]
     for key, values in study.get("vary", {}).items():

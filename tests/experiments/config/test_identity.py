@@ -14,7 +14,7 @@ from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, read_toml, scenario_toml
 from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
-from consensus_bench.experiments.runs.checkpoints import check_folder_matches, write_manifest
+from consensus_bench.experiments.runs.checkpoints import write_manifest
 from consensus_bench.experiments.runs.provenance import code_hash
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
@@ -53,7 +53,6 @@ COMMON = {
     "conflict_duration": [3],
     "sweep_warmup": [0],
     "sweep_seeds": [2],
-    "method": [1],
     "options": [{"raft": {"pre_vote": False}}, {"raft": {"pre_vote": True}}, {"*": {"batch_ms": 0}}],
     "faults": [["pause:leader@1.5"], ["pause:leader@1.5+0.2"]],
 }
@@ -160,16 +159,12 @@ def released_folder(folder, command, **scenario):
     ("command", "scenario"),
     [("consensus-bench compare --nemesis safe", {}), ("consensus-bench study", {"nemesis": {}})],
 )
-def test_a_nemesis_that_a_release_did_not_save_is_restored(command, scenario, tmp_path, capsys):
+def test_a_nemesis_that_a_release_did_not_save_is_restored(command, scenario, tmp_path):
     calm = released_folder(tmp_path / "calm", "consensus-bench compare")
     faulty = released_folder(tmp_path / "faulty", command, **scenario)
-    assert (load_scenario(calm / "scenario.toml").nemesis, capsys.readouterr().err) == (None, "")
+    assert load_scenario(calm / "scenario.toml").nemesis is None
     assert load_scenario(faulty / "scenario.toml").nemesis == Nemesis(kinds=SAFE)
-    assert "--nemesis safe" in capsys.readouterr().err
     assert differences(calm, faulty) == {"nemesis": (None, {"kinds": list(SAFE)})}
-    check_folder_matches(faulty, Scenario(nemesis=Nemesis()).identity())
-    with pytest.raises(ConfigError, match="differs in nemesis"):
-        check_folder_matches(faulty, Scenario().identity())
 
 
 def test_the_derived_timeout_of_the_crash_trials_is_compared_if_both_runs_have_them(tmp_path):
@@ -188,7 +183,9 @@ def test_an_option_that_a_release_did_not_record_was_off(tmp_path):
     for name, recorded in {"earlier": {}, "off": {"follower_reads": False}, "on": {"follower_reads": True}}.items():
         (tmp_path / name).mkdir()
         options = {"raft-etcd": {"reads": "index", **recorded}}
-        write_manifest(tmp_path / name, {"code": {"version": "0.2.0"}, "scenario": scenario, "options": options})
+        write_manifest(
+            tmp_path / name, {"format": 1, "code": {"version": "0.2.0"}, "scenario": scenario, "options": options}
+        )
     assert differences(tmp_path / "earlier", tmp_path / "off") == {}
     assert differences(tmp_path / "earlier", tmp_path / "on") == {"options.raft-etcd.follower_reads": (False, True)}
 

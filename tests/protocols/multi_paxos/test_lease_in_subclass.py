@@ -1,13 +1,14 @@
 """Under every driver, a subclass of Multi-Paxos finds the lease's duration in the options of its constructor."""
 
+from pathlib import Path
+
 import pytest
 from blank_figures import skip_reports
-from released import HERE
 
 import consensus_bench
 from consensus_bench.checking.harness.manual import ManualNetwork
 
-CAUTIOUS = f"{HERE / 'half_lease.py'}:Cautious"
+CAUTIOUS = f"{Path(__file__).with_name('half_lease.py')}:Cautious"
 SMALL = {"sites": ["Virginia", "Oregon", "Dublin"], "runs": 1, "jobs": 1}
 
 
