@@ -4,6 +4,7 @@ import json
 import os
 import shlex
 import shutil
+from io import StringIO
 from pathlib import Path
 
 import pandas as pd
@@ -199,6 +200,8 @@ def _cases(root):
         "compare": ("compare", {**own(root), "no_sweeps": True, "duration": 3}),
         "sweeps": ("compare", {**own(root), "duration": 2, "load_rates": [20], "load_duration": 1}),
         "failover": ("failover", {**own(root), "at": 1.5, "duration": 4}),
+        "throughput": ("throughput", {**own(root), "profile": {"receive_us": 15000}, "no_sweeps": True}),
+        "trials": ("study", {**own(root), "kind": "failover", "at": 1.5, "vary": {"duration": [4]}}),
         "elections": ("elections", {**table, "sites": ["elm", "fir", "oak"]}),
         "lengths": ("study", {**own(root), "vary": {"duration": [2, 3]}}),
         "filters": ("study", {**own(root), "vary": {"workload.row_filter": ["tenant=own", "tenant=o*"]}}),
@@ -207,14 +210,12 @@ def _cases(root):
         "profiles": ("study", {**own(root), "vary": {"profile": [f"{root}in/scrape.txt", f"{root}in/slow.toml"]}}),
         "disks": ("study", {**own(root), "vary": {"profile.sites.elm": [f"{root}in/scrape.txt"]}}),
         "ycsb": ("study", {**table, "duration": 2, "workload": f"{root}in/a.properties", "vary": {"records": [9, 50]}}),
-        "frames": ("study", {"duration": 2, "vary": {"topology": [pd.read_csv("in/pings.csv", comment="#")]}}),
+        "frames": ("study", {"duration": 2, "vary": {"topology": [pd.read_csv(StringIO(PINGS), comment="#")]}}),
     }
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "case", "compare sweeps failover elections lengths filters tables logs profiles disks ycsb frames".split()
-)
+@pytest.mark.parametrize("case", [*_cases("")])
 def test_a_folder_has_no_secret_and_repeats_when_moved(case, project, monkeypatch):
     skip_reports(monkeypatch)
     command, settings = _cases(f"{project}/")[case]
@@ -299,6 +300,13 @@ def test_a_plan_records_its_table(caplog, project):
     assert mean_ms() > expected and notices(caplog) == ["in/pings.csv"]
     shutil.rmtree("in")
     assert mean_ms() == expected
+
+
+@pytest.mark.slow
+def test_a_study_records_the_requests_of_its_longest_run():
+    cb.study(**own(), **SHORT, vary={"duration": [1.5, 2]}, warmup=1, out="run")
+    [file] = Path("run/tables").glob("*.parquet")
+    assert len(pd.read_parquet(file).dropna()) == 20  # a second has 25 rows, of which the filter removes a fifth
 
 
 @pytest.mark.slow
