@@ -81,7 +81,7 @@ WINDOWS = {
 @pytest.mark.parametrize(("address", "encoding"), [("192.0.2.2", "utf-8"), ("2001:db8::2", "utf-16")])
 @pytest.mark.parametrize("language", WINDOWS)
 def test_windows_ping_in_any_language(tmp_path: Path, language: str, address: str, encoding: str) -> None:
-    (tmp_path / "elm.txt").write_text(WINDOWS[language].format(address), encoding, newline="\r\n")
+    (tmp_path / "elm.TXT").write_text(WINDOWS[language].format(address), encoding, newline="\r\n")
     topology = load_topology(str(tmp_path))
     assert topology.spread("elm", "fir") == {"min": 10, "mean": 20, "max": 40}
     assert topology.warnings[0].startswith("25 %")

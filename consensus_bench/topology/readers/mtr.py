@@ -14,7 +14,7 @@ _TITLE: Final = re.compile(r"Loss%|\b(?:Drop|Rcv|Snt|Last|Best|Avg|Wrst|StDev|Gm
 _NUMBER: Final = re.compile(r"\d+(?:\.\d+)?")
 _HOP: Final = re.compile(r"^[ \t]*(?P<number>\d{1,3})\.(?:\|--| AS\S+) +(?P<host>\S+)(?P<rest>.*)", re.M)
 _CSV_START: Final = re.compile(r"^Mtr_Version,", re.M)
-_JSON_START: Final = re.compile(r'\{\s*"report"\s*:\s*\{\s*"mtr"')
+_JSON_START: Final = re.compile(r'\{\s*"report"\s*:\s*\{\s*"(?:mtr|hubs)"')
 
 _Hop: TypeAlias = tuple[int, str, Mapping[str, object]]
 """A line number, a host and its statistics by title."""

@@ -137,6 +137,8 @@ def _operations_above(source: Source, table: _Table, offsets: Sequence[int]) -> 
         has_time = any(map(_is_time, row.cells))
         operation = dict(zip(table.columns, row.cells, strict=False)).get("op")
         fits_paxi = "op" not in table.columns and len(row.cells) == len(table.columns)
+        if fits_paxi and "op" in map(field_name, row.cells):
+            source.refuse(offsets[row.number - 1], "the header needs the columns start and end")
         if fits_paxi or (has_time and word(operation) in KINDS):
             return table.above[number:]
         if has_time:
