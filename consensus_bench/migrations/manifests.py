@@ -12,13 +12,31 @@ from typing import Any, Final
 from consensus_bench.migrations.defaults import FIRST_RELEASE, SECOND_RELEASE, former_options
 from consensus_bench.migrations.nested import Data, needs_topology
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
-from consensus_bench.migrations.scenarios import with_dropping_links, without_switches
+from consensus_bench.migrations.scenarios import had_default_nemesis, with_dropping_links, without_switches
 
 MANIFEST_FORMAT: Final = 2
 
 _SCENARIO_FORMATS: Final = {2: 2, 3: 4, 4: 5, 5: 5, 6: 6, 7: 7, 8: 8, 9: 8, 10: 9, 11: 10, 12: 11, 13: 12, 14: 13}
 """The format of the scenarios of release 0.N.0, by N. The later ones have ``_LAST_SCENARIO_FORMAT``."""
 _LAST_SCENARIO_FORMAT: Final = 14
+_FIRST_NEMESIS_KINDS: Final = [
+    "crash",
+    "torn-crash",
+    "pause",
+    "partition",
+    "flapping",
+    "swizzle",
+    "slow-link",
+    "dropping-link",
+    "duplicating-link",
+    "reordering-link",
+    "slow-cpu",
+    "stalling-disk",
+    "slow-fsync",
+    "failing-fsync",
+    "clock-skew",
+    "clock-drift",
+]
 _FORMER_DEFINITIONS: Final = (
     # The release that changed a definition, its subject, and the tag of the definition before that.
     ((0, 8), "downtime", "first"),
@@ -100,6 +118,8 @@ def _scenario(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> Data:
     if _is_first_release(stored):
         scenario = with_dropping_links(scenario)
     found = without_switches(scenario)
+    if _scenario_format(stored) <= 2 and had_default_nemesis(stored):
+        found["nemesis"] = {"kinds": _FIRST_NEMESIS_KINDS}
     if needs_topology({"kind": stored.get("kind"), **found}):
         found["topology"] = "aws-2025"
     has_clients = "elections" not in (stored.get("kind"), scenario.get("kind"))

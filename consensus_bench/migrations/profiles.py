@@ -170,7 +170,8 @@ def _with_plain_names(table: Mapping[str, Any], version: int, prefix: str = "") 
         if isinstance(given, Mapping):
             found[key] = _with_plain_names(given, version, f"{prefix}{key}.")
         elif _PROFILE_NAME.fullmatch(prefix + key) and isinstance(given, list):
-            found[key] = [*map(plain, given)]
+            names = [*map(plain, given)]
+            found[key] = [name for index, name in enumerate(names) if name not in names[:index]]
         elif _PROFILE_NAME.fullmatch(prefix + key) and isinstance(given, str):
             found[key] = "".join(map(plain, re.split("([,;])", given)))
     return found

@@ -125,7 +125,7 @@ def with_dropping_links(data: Mapping[str, Any]) -> Data:
 
 def _with_recorded_choices(data: Data, version: int, manifest: Mapping[str, Any]) -> Data:
     recorded = dict(dotted(manifest))
-    if version <= 2 and _had_default_nemesis(manifest):
+    if version <= 2 and had_default_nemesis(manifest):
         data = {"nemesis": {"kinds": []}, **data}
     if _release(recorded.get("code.version")) < (0, 16):
         data = _with_hashicorp_leases(data)
@@ -137,7 +137,7 @@ def _release(text: object) -> tuple[int, ...]:
     return tuple(map(int, re.findall(r"\d{1,9}", str(text))))
 
 
-def _had_default_nemesis(manifest: Mapping[str, Any]) -> bool:
+def had_default_nemesis(manifest: Mapping[str, Any]) -> bool:
     """A study recorded it as an empty table, and other runs only in their command."""
     scenario = manifest.get("scenario")
     if isinstance(scenario, Mapping) and "nemesis" in scenario:

@@ -15,7 +15,7 @@ RELEASES = (
     "e1476ae", "7157d31", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0",
     "0.12.0", "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0",
 )  # fmt: skip
-"""Oldest first. The first two share the version 0.1.0. docs/compatibility.md lists the commits of the others."""
+"""Oldest first. The first two share the version 0.1.0."""
 UNVERSIONED = RELEASES[:2]
 """The releases whose files record neither a format version nor the defaults that they ran with."""
 OLDEST_IS_FAST = [RELEASES[0], *(pytest.param(release, marks=pytest.mark.slow) for release in RELEASES[1:])]

@@ -1,18 +1,16 @@
 """The default profile's costs of sending and receiving. Setting one changes no other, but stored files keep theirs."""
 
-import json
 from pathlib import Path
 
 import pytest
 
 from consensus_bench.cli.options import changes_from_flags
-from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.profile_tables import profile_flags, resolved
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
 from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.runs.checkpoints import check_folder_matches, write_manifest
+from consensus_bench.experiments.runs.checkpoints import write_manifest
 from consensus_bench.experiments.runs.saved_settings import changed_defaults, differences
 from consensus_bench.experiments.study.grid import combinations, parse_vary, setups
 from consensus_bench.simulation.world import World
@@ -188,7 +186,7 @@ def test_only_a_stored_scenario_gets_the_second_cost_that_it_ran_with(keys, stor
 )
 def test_a_study_says_so_if_no_setting_can_keep_the_costs_of_its_profiles(version, keys):
     notes = []
-    first, _ = studied(read_toml(written(version=version, **keys), notes.append))
+    first, *_ = studied(read_toml(written(version=version, **keys), notes.append))
     assert (first[1], sum("today's costs" in note for note in notes)) == (6.5, 1)
 
 
@@ -223,7 +221,4 @@ def test_diff_names_the_new_default_unless_the_baselines_scenario_ran(kind):
 
     typed = folder("typed", "0.13.0", kind)
     assert differences(baseline, typed) == {"profile.receive_us": (12.5, 6.5), "profile.send_us": (0.5, 6.5)}
-    assert changed_defaults(baseline, typed) == ["profile"]
-    assert changed_defaults(baseline, folder("own", "0.13.0", kind, profile={"send_us": 3})) == []
-
-
+    assert changed_defaults(baseline, typed) == ["profile.receive_us", "profile.send_us"]

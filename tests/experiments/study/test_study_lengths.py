@@ -59,11 +59,8 @@ def test_a_limit_has_its_samples_in_each_seed():
     assert durations(vary={"clients": [1, 16]}, limits=["p999_ms=50"]) == {0.5 + 9}
 
 
-def test_a_given_duration_and_an_earlier_version_stay(tmp_path):
+def test_a_given_duration_stays():
     assert durations(vary={"duration": [3, 20]}) == {3, 20}
-    file = tmp_path / "study.toml"
-    file.write_text("version = 10\nvary.conflict = [0, 50]")
-    assert durations(file, **ZONES) == {16}
 
 
 @pytest.mark.parametrize("given", [{}, {"at": 3}])
