@@ -337,9 +337,8 @@ function showView() {
   d3.select("#other-users").property("hidden", hasGivenUsers);
 
   const canPlan = withRole(state.replicas, VOTING).length >= 3;
-  const purpose = number < 0 ? "To compute this placement and simulate it:" : "To simulate this placement in full:";
   d3.select("#command").property("hidden", number === 0);
-  d3.select("#command .result").text(canPlan ? purpose : "plan needs at least three voters.");
+  d3.select("#command .result").text(canPlan ? "To plan this placement in full:" : "plan needs at least three voters.");
   d3.select("#command pre").property("hidden", !canPlan).node()
     .replaceChildren(...command().split(/( )/).map((word) => (word === " " ? word : d3.create("span").text(word).node())));
 }
