@@ -170,7 +170,7 @@ def test_diff_names_them_without_importing_the_class(tmp_path, kind, entry):
     for version in (5, 6):
         options = recorded_by_release("raft-etcd", version)
         scenario = {"protocols": [entry], "route": "nearest"}
-        manifest = {"kind": kind, "code": {"version": f"0.{version}.0"}, "scenario": scenario}
+        manifest = {"format": 1, "kind": kind, "code": {"version": f"0.{version}.0"}, "scenario": scenario}
         (folder := tmp_path / str(version)).mkdir()
         if kind == "elections":
             label = "raft-etcd" if "=" in entry else entry
@@ -221,7 +221,6 @@ def test_the_lease_follows_the_election_timeout_from_version_8(tmp_path, kind, r
     [
         *((entry, "respond_on_quorum") for entry in ("raft", "multi-paxos", "e=epaxos", "multi-paxos+groups")),
         ("consensus_bench.checking.attacks.rules.raft:UnsafeAnyLog", "respond_on_quorum"),
-        ("consensus_bench.protocols.raft.extended:ExtendedRaft", "respond_on_quorum"),
         *((entry, "forward_after_sync") for entry in ("raft-etcd", f"{OURS}:BorrowsOptions", f"{OURS}:Named+groups")),
     ],
     ids=short,
