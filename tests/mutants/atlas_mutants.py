@@ -54,7 +54,7 @@ class SlowQuorumIsTooSmall(_Mutant):
 
     def __init__(self, me: int, cluster: Cluster, options: Any) -> None:
         super().__init__(me, cluster, options)
-        self.sizes = replace(self.sizes, phase2=options.f)
+        self.sizes = replace(self.sizes, phase2=options.failures(cluster.size))
 
 
 class RecoversWithAMajority(_Mutant):
@@ -85,7 +85,7 @@ class ThresholdIsTooLow(_Mutant):
     __slots__ = ()
 
     def _meets_threshold(self, reports: list[Dependencies]) -> bool:
-        return all(row.count(max(row)) >= self.options.f - 1 for row in zip(*reports, strict=True))
+        return all(row.count(max(row)) >= self.sizes.threshold - 1 for row in zip(*reports, strict=True))
 
 
 class ThresholdCountsAnyInstanceOfTheRow(_Mutant):
@@ -95,7 +95,7 @@ class ThresholdCountsAnyInstanceOfTheRow(_Mutant):
 
     def _meets_threshold(self, reports: list[Dependencies]) -> bool:
         counts = [len(row) - row.count(-1) for row in zip(*reports, strict=True)]
-        return all(count == 0 or count >= self.options.f for count in counts)
+        return all(count == 0 or count >= self.sizes.threshold for count in counts)
 
 
 class AnyReportsFormAFastQuorum(_Mutant):
@@ -320,7 +320,7 @@ class ReadsWithAMinority(_Mutant):
     __slots__ = ()
 
     def _can_read(self, read: _Read) -> bool:
-        return sum(self.graph.all_executed(read.command, deps) for deps in read.reports.values()) > self.options.f
+        return sum(self.graph.all_executed(read.command, deps) for deps in read.reports.values()) > self.sizes.threshold
 
 
 class ReadsBeforeTheReportedWrites(_Mutant):

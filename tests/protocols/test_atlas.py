@@ -428,10 +428,17 @@ def test_the_rules_on_vectors_are_the_papers_rules_on_sets(sizes: tuple[int, int
     assert replica._meets_threshold(reports) == (in_f_reports == members(united)) == is_recoverable
 
 
-@pytest.mark.parametrize(("size", "f"), [(2, 1), (3, 0), (4, 2), (5, 3)])
+@pytest.mark.parametrize(("size", "f"), [(2, 1), (2, 0), (3, -1), (4, 2), (5, 3)])
 def test_f_must_be_a_minority(size: int, f: int) -> None:
     with pytest.raises(ConfigError, match=f"f = {f}"):
         make_options(Atlas, {"f": f}, size)
+
+
+@pytest.mark.parametrize(("size", "minority"), [(3, 1), (4, 1), (5, 2), (7, 3), (13, 6)])
+def test_by_default_it_tolerates_as_many_crashes_as_a_majority_protocol(size: int, minority: int) -> None:
+    default, stated = make_options(Atlas, {}, size), make_options(Atlas, {"f": minority}, size)
+    assert Atlas.tolerates(size, default) == minority
+    assert Atlas.quorum_sizes(size, default) == Atlas.quorum_sizes(size, stated)
 
 
 @pytest.mark.parametrize(("size", "f"), SIZES)

@@ -46,7 +46,10 @@ def after_a_run(**changes):
         ({"fault": "pause:B@0.5", "client_sites": "B"}, "requests to B wait for the client timeout of 10 s"),
         ({"fault": ["crash:C@0.2", "crash:B@0.5+0.1,disk=lose", "crash:A@0.55"]}, "at B, which lost the disk"),
         ({"fault": ["slow-link:B@0.5", "slow-cpu:C@0.2+0.1"]}, "the run ends during slow-link on B | *"),
-        ({**FIVE, "protocols": "atlas", "fault": "crash:B,C@0.5"}, "2 of 5 replicas are down, but it tolerates 1"),
+        (
+            {**FIVE, "protocols": "atlas", "options": {"atlas": {"f": 1}}, "fault": "crash:B,C@0.5"},
+            "2 of 5 replicas are down, but it tolerates 1",
+        ),
         ({**GROUPS, "fault": "crash:C,D@0.5"}, "1 of 5 groups has lost its majority"),
     ],
 )
