@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TypeAlias
 
-from consensus_bench.contract import Command, State
+from consensus_bench.contract import Command, Context, State
 
 SessionsImage: TypeAlias = tuple[tuple[int, int, tuple[int, ...]], ...]
 """(client, watermark, executed sequence numbers above the watermark) triples, sorted by client."""
@@ -52,6 +52,13 @@ class Sessions(State):
         if not ahead:
             del self.ahead[client]
         return new
+
+    def answer_executed(self, ctx: Context, requests: dict[tuple[int, int], Command]) -> None:
+        """Remove the ``requests`` that a snapshot has executed, and respond, because no leader may still do so."""
+        for request, command in list(requests.items()):
+            if self.executed(command):
+                del requests[request]
+                ctx.answer(command)
 
     def image(self) -> SessionsImage:
         """Return the contents in a canonical, immutable form for a snapshot."""

@@ -16,7 +16,7 @@ from consensus_bench.contract.registry import make_options
 from consensus_bench.contract.steps import Deliver, Recover, step
 from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
-from consensus_bench.protocols.multi_paxos.core import Accept, Chosen, Fetch, Heartbeat, Prepare, Promise
+from consensus_bench.protocols.multi_paxos.core import Accept, Chosen, Fetch, Forward, Heartbeat, Prepare, Promise
 from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery
 from consensus_bench.protocols.multi_paxos.snapshots import Install
 
@@ -248,3 +248,19 @@ def test_a_schedule_breaks_the_mutant_and_not_the_protocol(
 ) -> None:
     assert violated(schedule, MultiPaxos) is None
     assert violated(schedule, mutant) == expected_violation
+
+
+def test_a_candidate_responds_to_a_forwarded_request_that_it_learns_from_a_snapshot() -> None:
+    network = Network(MultiPaxos, 3, 0, snapshot_every=2)
+    network.exchange()
+    network.submit(2, COMMANDS[0])
+    network.deliver(2, 0, Forward)
+    for command in COMMANDS[1:8]:
+        network.submit(0, command)
+        network.exchange(among=(0, 1))
+    assert network.replica(1).log.first > 1
+
+    network.fire(2, "election")
+    network.exchange(among=(1, 2))
+    assert network.replica(2).role == "leader"
+    assert (2, COMMANDS[0]) in network.responses
