@@ -42,6 +42,8 @@ _FORMER_OPTIONS: Final[tuple[tuple[int, str, dict[str, Any]], ...]] = (
     (10, "epaxos", {"respond_on_quorum": False}),
     (10, "raft-etcd", {"forward_after_sync": False}),
     (11, "raft-etcd", {"sync_in_loop": False}),
+    (15, "raft-hashicorp", {"max_backoff_ms": 0.0}),
+    (15, "atlas", {"f": 1}),
 )
 
 

@@ -18,6 +18,7 @@
        elections.py     hashicorp/raft's election timers, which poll the leader, and its connections
        common/ticks.py  etcd's election timers, which count ticks
        inflights.py     both libraries' limit on messages in flight, and hashicorp/raft's commit timer
+       backoff.py       hashicorp/raft's growing waits for a follower that is down
 
 ``options.py`` has the options of tiers 2 and 3. The presets ``etcd.py`` and ``hashicorp.py`` only set their values.
 """

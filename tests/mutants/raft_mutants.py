@@ -469,7 +469,7 @@ class LeavesJointConsensusDuringTransfer(Membership):
     __slots__ = ()
 
     def on_commit_advanced(self, raft: Raft, ctx: Context, before: int) -> None:
-        ignoring_transfer(raft, partial(super().committed, raft, ctx, before))
+        ignoring_transfer(raft, partial(super().on_commit_advanced, raft, ctx, before))
 
 
 @with_part(Mutant, guards="liveness", killed_by=MEMBERSHIP)

@@ -18,7 +18,7 @@ from consensus_bench.simulation.world_state import Settings
 ROOT = Path(__file__).parents[2]
 PROTOCOLS = ROOT / "protocols"
 THIRD_TIER = {
-    "raft": {"raft.py", "elections.py", "inflights.py", "etcd.py", "hashicorp.py"},
+    "raft": {"raft.py", "elections.py", "inflights.py", "backoff.py", "etcd.py", "hashicorp.py"},
     "multi_paxos": {"multi_paxos.py"},
 }
 

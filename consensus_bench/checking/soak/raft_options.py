@@ -36,6 +36,8 @@ def draw_raft_options(protocol: type[Replica], seed: int, timing: Timing) -> dic
         options = {name: getattr(defaults, name) for name in options}
     if "quorum_timeout_share" in options and timing.timeout_ms[0] < _LEASE_ROUND_TRIPS * timing.rtt_ms:
         options["quorum_timeout_share"] = 1.0
+    if options.get("max_backoff_ms"):  # like the other timers, because the checks allow a few timeouts to recover
+        options["max_backoff_ms"] = timing.timeout_ms[0]
     return options
 
 
@@ -56,4 +58,5 @@ def _drawn(random: Random, timing: Timing) -> dict[str, Any]:
         "max_append_entries": random.choice((0, 16, 64)),
         "commit_notice_ms": random.choice((0.0, timing.heartbeat_ms)),
         **{name: random.random() < 0.5 for name in (*_ETCD_SWITCHES, *_LEADER_CHANGES, *_DISK_WAITS)},
+        "max_backoff_ms": random.choice((0.0, timing.timeout_ms[0])),
     }
