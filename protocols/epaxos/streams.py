@@ -13,7 +13,7 @@ from consensus_bench.contract import Context, State
 from consensus_bench.protocols.common.flow_control import chunk_bytes, count_fitting, is_paced
 from consensus_bench.protocols.epaxos.messages import Commit
 
-_MESSAGES_PER_CHUNK: Final = 4
+_MESSAGES_PER_CHUNK: Final = 8
 """The peer answers each message with its next request, so smaller ones refill the link more evenly."""
 
 

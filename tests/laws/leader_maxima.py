@@ -48,18 +48,22 @@ def closed_form(search):
 
     quorum = (len(followers) + 1) // 2
     limits.append(sorted(followers, reverse=True)[quorum - 1][0])
-    copied = written + read
-    cpu_us = own.execute_us + (own.receive_us + own.send_us) * (len(followers) + 1)
-    limits.append(1e6 / (cpu_us + own.byte_ns / 1000 * (written * len(followers) + copied)))
 
-    def nic_bytes(load):
-        commands = [
-            min(min(load, disk_ops) * (written + HEADERS), link - load * responses)
+    def carried(load):
+        """Return the commands per second that each follower gets."""
+        return [
+            min(load, disk_ops, (link - load * responses) / (written + HEADERS))
             for _, link, responses, disk_ops in followers
         ]
-        return sum(commands) + load * read
+
+    def nic_bytes(load):
+        return sum(carried(load)) * (written + HEADERS) + load * read
+
+    def cpu_us(load):
+        exchange_us = own.receive_us + own.send_us + own.byte_ns / 1000 * written
+        return sum(carried(load)) * exchange_us + load * (exchange_us + own.execute_us + own.byte_ns / 1000 * read)
 
     load = 1.0
-    while load < min(limits) and nic_bytes(load) < 125_000 * own.bandwidth_mbps:
+    while load < min(limits) and nic_bytes(load) < 125_000 * own.bandwidth_mbps and cpu_us(load) < 1e6:
         load *= 1.001
     return load

@@ -8,7 +8,7 @@ import random
 from itertools import combinations
 
 import pytest
-from leader_maxima import closed_form, findings_of, search_for
+from leader_maxima import HEADERS, closed_form, findings_of, search_for
 from msgspec.structs import replace
 
 import consensus_bench
@@ -67,10 +67,14 @@ def drawn(case):
     }
 
 
-def maximum(protocol, rtts_ms, settings, folder):
+def search_on(protocol, rtts_ms, settings, folder):
     table = folder / f"{len(list(folder.iterdir()))}.csv"
     table.write_text("source,destination,rtt_ms\n" + "".join(f"{a},{b},{ms}\n" for (a, b), ms in rtts_ms.items()))
-    return findings_of(search_for(protocol, topology=str(table), **settings)).capacity.ops
+    return search_for(protocol, topology=str(table), **settings)
+
+
+def maximum(protocol, rtts_ms, settings, folder):
+    return findings_of(search_on(protocol, rtts_ms, settings, folder)).capacity.ops
 
 
 @cases
@@ -78,6 +82,36 @@ def test_raft_and_multi_paxos_have_the_same_maximum(case, tmp_path):
     raft, paxos = (maximum(protocol, *drawn(case), tmp_path) for protocol in LEADERS)
     assert raft > 0
     assert paxos == pytest.approx(raft, rel=0.05)
+
+
+def drawn_with_full_cpu(case):
+    """Like ``drawn``, but the leader's CPU is the limit, and the windows of a far minority cannot carry that load."""
+    rng = random.Random(case)
+    sites = "abcdefg"[: rng.choice([3, 5, 5, 7])]
+    near = len(sites) // 2
+    distances_ms = [0, *(rng.uniform(10, 40) for _ in range(near)), *(rng.uniform(130, 170) for _ in range(near))]
+    rtts_ms = {(a, b): max(x, y) for (a, x), (b, y) in combinations(zip(sites, distances_ms, strict=True), 2)}
+
+    size = rng.randint(KB, 4 * KB)
+    slowdown = 8
+    ops_if_none_lags = 1e6 / slowdown / (7 + 13 * len(sites))
+    window_kb = rng.uniform(0.6, 0.9) * ops_if_none_lags * (size + HEADERS) * 0.150 / KB
+    profile = {"receive_us": 12.5 * slowdown, "send_us": 0.5 * slowdown, "execute_us": 7.0 * slowdown}
+    settings = {"sites": list(sites), "leader": "a", "size": size, "seed": case + 1}
+    return rtts_ms, settings | {"profile": profile | {"tcp_window_kb": window_kb}}
+
+
+@pytest.mark.parametrize("thrifty", [False, True], ids=["all", "thrifty"])
+@pytest.mark.parametrize("case", [0, *(pytest.param(case, marks=pytest.mark.xslow) for case in range(1, CASES // 2))])
+def test_lagging_followers_save_a_full_cpu_only_the_commands_that_they_miss(case, thrifty, tmp_path):
+    """If their catch-up came in larger messages, the CPU would stay full over a wide range of loads."""
+    rtts_ms, settings = drawn_with_full_cpu(case)
+    settings["options"] = {"*": {"thrifty": thrifty}}
+    raft, paxos = (search_on(protocol, rtts_ms, settings, tmp_path) for protocol in LEADERS)
+    found = findings_of(raft).capacity.ops
+    assert findings_of(paxos).capacity.ops == pytest.approx(found, rel=0.05)
+    if not thrifty:
+        assert found == pytest.approx(closed_form(raft), rel=0.05)
 
 
 @cases
@@ -120,6 +154,15 @@ FAR_FOLLOWERS = {
 def test_a_lagging_follower_takes_what_its_link_and_disk_carry(name, protocol):
     search = search_for(protocol, **FAR_FOLLOWERS[name])
     assert findings_of(search).capacity.ops == pytest.approx(closed_form(search), rel=0.03)
+
+
+@pytest.mark.parametrize(("protocol", "loss"), [("raft", 0.01), ("multi-paxos", 0.001), ("epaxos", 0.01)])
+def test_packet_loss_limits_the_maximum_as_in_tcp_reno(protocol, loss, tmp_path):
+    """Mathis et al.: a link carries 1.22 packets per round trip, divided by the root of the loss."""
+    settings = {"sites": ["a", "b", "c"], "leader": "a", "client_sites": ["a"], "size": 4 * KB}
+    settings["faults"] = [f"lossy-link:all@0,rate={loss}"]
+    found = maximum(protocol, dict.fromkeys(combinations("abc", 2), 70), settings, tmp_path)
+    assert found == pytest.approx(1.22 * 1448 / math.sqrt(loss) / 0.070 / (4 * KB + HEADERS), rel=0.1)
 
 
 @pytest.mark.xslow

@@ -12,7 +12,7 @@ import msgspec
 import numpy as np
 import pytest
 from checking_helpers import diagonal, slow, slow_except
-from fault_worlds import PROTOCOLS, loaded
+from fault_worlds import PROTOCOLS, latencies_ms, loaded
 from worlds import MS, geography
 
 from consensus_bench.simulation.clock import ProcessGenerator
@@ -356,3 +356,20 @@ def test_only_a_link_without_a_leader_may_queue_a_burst(protocol: str, costs: di
     workload = Workload(rate=1, size=337 * 1024 // 3)
     queues = build(protocol, FAR, workload, costs).machines[0].context.send_queues
     assert queues._limit_ns(queues._peers[2]) / MS == pytest.approx(limit_ms, rel=0.02)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", [*PROTOCOLS, "atlas"])
+def test_lagging_replicas_outside_the_quorum_do_not_slow_it(protocol):
+    """The NIC has less to send, so latency falls, unless the catch-up reaches it in bursts."""
+
+    def p99_ms(*far_ms: int) -> float:
+        workload = Workload(rate=600, size=32_768, conflict=0.0, reads=0.0)
+        options = {"f": 1} if protocol == "atlas" else {}
+        world = build(
+            protocol, (0, 10, 14, *far_ms), workload, {"tcp_window_kb": 3370.0}, duration_s=6, options=options
+        )
+        world.run()
+        return float(np.quantile(latencies_ms(world, 0, since_s=3), 0.99))
+
+    assert p99_ms(280, 225) < p99_ms(22, 24)

@@ -3,7 +3,8 @@
 Loss detection follows Linux (RFC 6298, RFC 8985), timed from when the packet would have arrived. A loss is detected
 once three later packets have arrived, or after RTT/4 if at least one has. Otherwise it is detected after 200 ms. The
 retransmission arrives one RTT after detection. The retransmission timeout is thus RTT + 200 ms, and it doubles each
-time it expires for the same packet. Each message is one packet; windows and congestion control are not modelled.
+time it expires for the same packet. A message between replicas takes as many packets as its size needs.
+The sender's ``Link`` limits the window while packets are lost.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final
 
-from consensus_bench.simulation.events import NORMAL, Alarm, Incarnation
+from consensus_bench.simulation.events import NORMAL, Alarm, Delivery, Incarnation
 from consensus_bench.simulation.faults.impairments import Impairments
+from consensus_bench.simulation.network import PACKET_BYTES
 from consensus_bench.simulation.world_state import WorldState
 
 MIN_TIMEOUT_NS: Final = 200_000_000
@@ -23,7 +25,7 @@ LATER_ARRIVALS: Final = 3
 
 
 class _Segment:
-    """A message that has not reached the receiver's process yet."""
+    """A packet that has not reached the receiver's process yet. Only the last one of a message has its ``event``."""
 
     __slots__ = ("arrived", "due_ns", "event", "later", "lost_ns", "timeouts")
 
@@ -79,10 +81,12 @@ class Connection:
         return sender is self._sender and receiver is self._receiver and not self.broken
 
     def receive(self, event: Any) -> None:
-        """Receive a new packet, or lose it."""
-        segment = _Segment(event)
-        self._undelivered.append(segment)
-        self._arrive(segment)
+        """Receive or lose each packet of a new message."""
+        size = event.size if isinstance(event, Delivery) else 0
+        segments = [_Segment(None) for _ in range((size - 1) // PACKET_BYTES)]
+        for segment in [*segments, _Segment(event)]:
+            self._undelivered.append(segment)
+            self._arrive(segment)
 
     def _arrive(self, segment: _Segment) -> None:
         now = self._world.env.now
@@ -102,8 +106,9 @@ class Connection:
                 self._detect_loss_at(other, max(now, other.lost_ns + self._impairments.round_trip_ns() // 4))
         while self._undelivered and self._undelivered[0].arrived:
             event = self._undelivered.popleft().event
-            event.arrive_ns = now
-            self._deliver(event)
+            if event is not None:
+                event.arrive_ns = now
+                self._deliver(event)
 
     def _detect_loss_at(self, segment: _Segment, at_ns: int) -> None:
         """Schedule loss detection at ``at_ns``, unless it is already scheduled earlier."""
@@ -130,7 +135,8 @@ class Connection:
         elif self._impairments.is_cut():
             if self._on_cut is not None:
                 for segment in self._undelivered:
-                    self._on_cut(segment.event)
+                    if segment.event is not None:
+                        self._on_cut(segment.event)
             self.close()
         if not self.broken:
             self._arrive(alarm.what)

@@ -78,7 +78,6 @@ class Member(Context):
         self._me = ctx.machine.me
         self.incarnation = ctx.incarnation
         self.nic_rate = ctx.nic_rate
-        self.link_rate = ctx.link_rate
         self.group = group
         self.machines = groups.layout.members[group]
         self.number_of = {machine: number for number, machine in enumerate(self.machines)}
@@ -118,6 +117,7 @@ class Member(Context):
     def enter(self) -> Replica:
         """Prepare the machine's context for a handler of this member, and return the replica."""
         self.clock_ns = self._ctx.clock_ns
+        self.link_rate = self._ctx.link_rate
         self._ctx.select(self._store, self._results, self._verifier, self._transfers, self._visible_stores)
         return self.replica
 

@@ -8,7 +8,7 @@ from model_system import FOUR_SITES, ROUND, probe
 from msgspec.structs import asdict, replace
 
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.runs.windows import WindowRtts
+from consensus_bench.experiments.runs.windows import FullestWindows, LinkWindow
 from consensus_bench.experiments.throughput.causes import cost, explained
 from consensus_bench.experiments.throughput.hot_key import KeyCheck, lowest_collapse
 from consensus_bench.experiments.throughput.run import searches
@@ -210,7 +210,8 @@ def test_a_comparisons_file_loses_its_load_and_its_timing():
 @pytest.mark.parametrize(("for_quorum", "share", "rtt_ms"), [(0.48, 0.48, 20), (0.2, 0.5, 60)])
 def test_a_windows_cost_is_that_of_the_quorums_link_if_that_is_full(for_quorum, share, rtt_ms, offered, served):
     at_half = probe(offered, served, tcp_window=0.5, for_quorum={"tcp_window": for_quorum})
-    at_half = replace(at_half, numbers=replace(at_half.numbers, window_rtts=[WindowRtts(20, 60)] * 3))
+    windows = FullestWindows(LinkWindow(64, 20), LinkWindow(64, 60))
+    at_half = replace(at_half, numbers=replace(at_half.numbers, fullest_windows=[windows] * 3))
     each = cost(planned({}, {"tcp_window_kb": 64}), Capacity(2100, "TCP window", 0, at_half))
     assert each.link_rtt_ms == rtt_ms
     assert each.link_bytes_per_op * rtt_ms == pytest.approx(share * 64 * 1024, rel=0.001)  # the link carries one per ms

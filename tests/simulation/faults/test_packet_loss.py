@@ -11,10 +11,14 @@ from typing import Any
 
 import numpy as np
 import pytest
-from fault_worlds import PROTOCOLS, Pinger, loaded, pings_received, run_toys
-from worlds import MS, Ping, Toy, uniform
+from fault_worlds import PROTOCOLS, Pinger, latencies_ms, loaded, pings_received, run_toys
+from worlds import MS, Ping, Toy, geography, toy_world, uniform
 
 from consensus_bench.contract import Context
+from consensus_bench.simulation.clock import ProcessGenerator
+from consensus_bench.simulation.faults.parsing import parse_faults
+from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.world import World
 
 LOST_29 = "lossy-link:p0>p1@295 ms+10 ms,rate=1"  # ping 29 is due at 300 ms
 
@@ -124,7 +128,7 @@ class Poisson(Toy):
 @pytest.mark.slow
 def test_latencies_are_close_to_real_tcp() -> None:
     """Measured with Linux 6.18 at 35 ms one way, 1 % loss, 100 messages/s: mean 43.3 ms, 99 % below 126 ms, 14 % above
-    50 ms. The model is slightly faster: it has no congestion window."""
+    50 ms. The model is slightly faster: its window does not halve at a loss."""
     world = run_toys(Poisson, ["lossy-link:all@0"], until_ms=190_000, where=uniform(3, 70.0), duration_s=200)
     latency = np.array([at - sent_ns for at, _, sent_ns in world.machines[1].replica.seen]) / MS  # type: ignore[attr-defined]
     assert len(latency) > 18_000
@@ -142,3 +146,51 @@ def test_packet_loss_causes_no_client_retries(protocol: str) -> None:
     column = world.operations.column
     assert (column("answered_ns") > 0).all()
     assert (column("attempts") == 1).all()
+
+
+def large_writes(protocol: str, fault: str, rate: float, size: int, **settings: Any) -> World:
+    where = geography([[0, 70, 70], [70, 0, 70], [70, 70, 0]], (0,))
+    world = loaded(protocol, [fault], geography=where, workload=Workload(rate=rate, size=size, reads=0.0), **settings)
+    world.run()
+    return world
+
+
+def test_a_message_larger_than_the_window_under_loss_takes_several_round_trips() -> None:
+    """At 1 % loss the window is 17,700 bytes, so 64 kB need four of them. The window recovers with the link."""
+    world = large_writes("raft", "lossy-link:all@0+5,rate=0.01", 2, 64_000)
+    due_s = world.operations.column("due_ns") / 1e9
+    latency = np.array(latencies_ms(world, 0))
+    assert latency[(due_s > 0.5) & (due_s < 4.5)].min() == pytest.approx(4 * 70, rel=0.1)
+    assert latency[due_s > 6].max() < 1.2 * 70
+
+
+def test_each_packet_of_a_message_can_be_lost() -> None:
+    """A message of 46 packets loses at least one with probability 1 - 0.99^46 = 37 %."""
+    world = toy_world(Toy, uniform(3, 20.0), faults=parse_faults(["lossy-link:all@0,rate=0.01"]), duration_s=400)
+    world.injector.start()
+    sender = world.machines[0]
+    for second in range(1, 301):
+        sender.links[1].unsynced.send(sender.incarnation, second * 1000 * MS, Ping(second), 46 * 1448)
+    world.env.run(until=302_000 * MS)
+    late = [at > 1000 * second + 10 for at, second in pings_received(world, to=1)]
+    assert len(late) == 300
+    assert np.mean(late) == pytest.approx(0.37, abs=0.07)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_catch_up_over_a_lossy_link_does_not_hold_up_its_heartbeats(protocol: str) -> None:
+    """A chunk for a healthy link would take 8 s on this one, and the follower would suspect its leader."""
+    where = geography([[0, 20, 70], [20, 0, 70], [70, 70, 0]], (0,))
+    faults = ["crash:p2@1+4", "lossy-link:p0|p2@5,rate=0.01"]
+    world = loaded(protocol, faults, geography=where, workload=Workload(rate=30, size=16_000, reads=0.0))
+    queues_ms = []
+
+    def watch() -> ProcessGenerator:
+        while True:
+            yield world.env.timeout(100 * MS)
+            queues_ms.append((world.machines[0].links[2].drained_ns() - world.env.now) / MS)
+
+    world.env.spawn(watch())
+    world.run()
+    assert 0 < max(queues_ms) < (2000 if protocol == "epaxos" else 1000)  # without a leader, 16 values may queue
