@@ -29,6 +29,7 @@ from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.cli.run import command as run_command
 from consensus_bench.cli.running import show_progress
 from consensus_bench.contract import ConfigError, PropertyViolated
+from consensus_bench.contract.input_records import relative
 from consensus_bench.contract.registry import display_name
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.flag_values import settings_of
@@ -263,7 +264,8 @@ def test_a_violation_exits_with_1_and_prints_a_replay_command(tmp_path: Path) ->
     assert result.exit_code == 1
     (line,) = result.stderr.splitlines()
     assert line.startswith("violated: agreement: ") and mentions(line.split(": ")[2], "selfish", "seed 1", "main")
-    assert any(f"{BROKEN}:Selfish" in word for word in shlex.split(line.partition("consensus-bench compare")[2]))
+    words = shlex.split(line.partition("consensus-bench compare")[2])
+    assert any(f"{relative(BROKEN)}:Selfish" in word for word in words)
     again = invoke(*args)  # a cached violation still fails
     assert again.exit_code == 1
 

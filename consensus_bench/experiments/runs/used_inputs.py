@@ -24,16 +24,16 @@ from consensus_bench.topology.records import table_values
 from consensus_bench.topology.table_format import TableFormat
 
 
-class UsedInputs:
+class UsedInputs(msgspec.Struct):
     """The ways in which the runs of one command read their latency tables and workloads."""
 
-    def __init__(self) -> None:
-        self._tables: dict[tuple[str, TableFormat], None] = {}
-        self._ycsb: dict[tuple[str, int], None] = {}
-        self._replayed: dict[Workload, int] = {}
-        """For each trace and layout, ``Replay.replayed`` of all runs together."""
-        self._asked: dict[Workload, Workload] = {}
-        """The key in ``_replayed`` for what a scenario states. A replay may drop a column that holds no sites."""
+    _tables: dict[tuple[str, TableFormat], None] = {}
+    _ycsb: dict[tuple[str, int], None] = {}
+    """Each workload that is no trace, with its number of records."""
+    _replayed: dict[Workload, int] = {}
+    """For each trace and layout, ``Replay.replayed`` of all runs together."""
+    _asked: dict[Workload, Workload] = {}
+    """The key in ``_replayed`` for what a scenario states. A replay may drop a column that holds no sites."""
 
     @classmethod
     def of(cls, setup: Setup | Mapping[str, Any]) -> UsedInputs:
