@@ -137,7 +137,7 @@ def test_an_experiment_keeps_its_cases(release, tmp_path):
     path = unpack(release, "examples/experiment.toml", tmp_path)
     experiment = read_experiment(path)
     setups = [prepare_case("", case, experiment, path).settings for case in experiment.cases]
-    assert [setup.leader_site for setup in setups] == ["us-west-1", "us-east-1"]
+    assert [setup.leader_site for setup in setups] == ["CA", "VA"]
     assert {setup.profile.send_us for setup in setups} == {
         0.5 if RELEASES.index(release) < RELEASES.index("0.13.0") else 6.5
     }

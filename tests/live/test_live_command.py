@@ -24,6 +24,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.profile_tables import parse_profile
 from consensus_bench.experiments.config.scenario import read_toml
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.live import run as run_module
 from consensus_bench.live.calibration import fit_costs
 from consensus_bench.live.deviation import COLUMNS, deviations
@@ -246,7 +247,7 @@ def test_a_gap_that_a_retry_ended_is_not_shown_as_downtime(tmp_path):
         write_csv(folder / "summary.csv", (*names, "seed", "metric", "median_ms"), rows)
     write_csv(tmp_path / "deviation.csv", COLUMNS, deviations(tmp_path / "simulated", tmp_path / "measured"))
 
-    (section,) = live_sections(tmp_path, {"live": {"load": {}}})
+    (section,) = live_sections(tmp_path, Manifest.of({"live": {"load": {}}}))
     assert section.tables[0].rows == [["etcd", "longest gap, all sites", "964", "1,586", "-39.2%"]]
 
 

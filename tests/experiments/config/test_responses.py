@@ -60,6 +60,12 @@ def test_another_preset_keeps_only_the_swaps_that_the_user_chose(given, preset):
 
 
 
+@pytest.mark.parametrize("preset", ["ycsb-a", "ycsb-b", "ycsb-f"])
+def test_a_saved_scenario_that_states_the_checkers_swaps_leaves_another_preset_intact(preset):
+    saved = make_scenario({"workload": {"preloaded": False, "swaps": 0.5}}).identity()
+    assert responses(merged(saved, {"workload": preset})) == responses({"workload": preset})
+
+
 @pytest.mark.parametrize("preset", ["conflict", "ycsb-b"])
 @pytest.mark.parametrize("flag", [{"swaps": 0}, {"swaps": 0.01}], ids=str)
 def test_a_flag_gives_a_saved_scenario_the_responses_of_its_command(preset, flag):
