@@ -47,6 +47,8 @@ _FORMER_DEFINITIONS: Final = (
     ((0, 13), "crash_trials", "light load"),
     ((0, 14), "rates", "equal"),
     ((0, 18), "crashed_site", "closed loop"),
+    ((0, 18), "leader_changes", "without re-elections"),
+    ((0, 18), "short_outages", "by gaps"),
 )
 
 

@@ -141,6 +141,11 @@ def _affected_columns(subject: str, folder: Path, kind: str) -> set[str]:
             return {*_OF_MAIN_RUNS, *_OF_REQUESTS}
         case "probe_requests" if _READERS[kind_of(folder)](folder).filter(["probe_ops"]).any(axis=None):
             return _OF_REQUESTS
+        case "leader_changes" if kind == "failover":
+            return {"leader_changes"}
+        case "short_outages" if kind == "failover":
+            table = read_compared(folder).table.filter(["downtime_ms", "other_sites_ms"])
+            return {name for name in table.columns if table[name].between(0, 1000, "neither").any()}
         case "crash_trials":
             return _affected_downtimes(_recorded(folder))
         case "crashed_site":

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from consensus_bench.experiments.failover.repeats import catches_up
 from consensus_bench.experiments.metrics.end_state import (
     SHORTEST_TREND_NS,
     STEADY_STATES,
@@ -73,6 +74,15 @@ def ending_of(
     return Ending(state, throughput(rows, second_half), rate)
 
 
+def with_repeats(ending: Ending, repeating: Sequence[Table], after_fault: Window) -> Ending:
+    """Revise ``ending`` if outages repeat at some sites, whose operations are ``repeating``.
+
+    The latency of the last second then only shows how near the end an outage was.
+    """
+    is_overloaded = ending.state == "backlogged" and not all(catches_up(rows, after_fault) for rows in repeating)
+    return Ending("unstable") if repeating and ending.state != "down" and not is_overloaded else ending
+
+
 def _cycle_ns(fault: Fault, end_ns: int) -> int:
     """Return the period of a fault that recurs until ``end_ns`` and leaves no time to settle, or else 0."""
     if fault.every:
@@ -91,7 +101,7 @@ def with_ending(outage: Outage, ending: Ending) -> Outage:
     """Remove the measurements that assume a steady state, if the trial reached none."""
     if ending.state in STEADY_STATES:
         return outage
-    recovered_ms = None if ending.state == "backlogged" else outage.recovered_ms
+    recovered_ms = None if ending.state in ("backlogged", "unstable") else outage.recovered_ms
     return msgspec.structs.replace(
         outage, after_ms=None, read_after_ms=None, write_after_ms=None, recovered_ms=recovered_ms
     )

@@ -16,6 +16,7 @@ from consensus_bench.experiments.failover.run import run_trials
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.tables import FAILOVER, OF_WRITES, rows_of_trial, write_failover
 from consensus_bench.experiments.failover.trial import TrialResult, cost, fault_delay_ms, trials
+from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import ANSWERED, Result
 from consensus_bench.experiments.runs.runner import silent
@@ -77,7 +78,7 @@ def test_every_table_of_a_leader_crash(tmp_path, golden):
     expected = {
         "downtime_ms": [2500, 1800, 1900, 1800], "other_sites_ms": [None, 1800, 1900, 1900],
         "other_sites_wait_ms": [None, 1800, 1900, 1900], "detect_ms": [1200] * 4, "last_leader_ms": [1500] * 4,
-        "elect_ms": [1800] * 4, "leader_changes": [2] * 4, "majority_lost": [0] * 4, "end_state": ["recovered"] * 4,
+        "elect_ms": [1800] * 4, "leader_changes": [3] * 4, "majority_lost": [0] * 4, "end_state": ["recovered"] * 4,
         "lost_replica": [1, 0, 0, 0],
     }  # fmt: skip
     assert dict(zip(expected, columns(trial, impact, *expected), strict=True)) == expected
@@ -162,7 +163,7 @@ def test_several_groups_are_measured_by_their_elections_and_the_longest_wait():
     trial, impact = measured(
         site(0), site(1, (3000, 4500)), site(2), group_elections=elections, protocols=["raft+groups"]
     )
-    assert (impact.last_leader_ms, impact.leader_changes, impact.false_elections, impact.elect_ms) == (1400, 3, 1, None)
+    assert (impact.last_leader_ms, impact.leader_changes, impact.false_elections, impact.elect_ms) == (1400, 4, 1, None)
     assert columns(trial, impact, "downtime_ms", "longest_wait_ms") == [[None] * 4, [100, 1500, 100, 1500]]
 
 
@@ -266,3 +267,68 @@ def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_
         "--seed 15" in each.replay and "--precision" not in each.replay for each in done.manifest["violations"]
     ] == [True] * (count > 10)
     assert [row["seed"] for row in json.loads((tmp_path / "checks.json").read_text())] == [3, 15][: count // 10]
+
+
+TIME_DOWN = ("outages", "total_downtime_ms", "down_share", "end_state")
+
+
+def test_outages_that_repeat_are_counted_and_added_up():
+    """The fault comes at 3 s, and the trial ends at 11 s."""
+    thrice = (3000, 4500), (6000, 7000), (8500, 10_000)
+    elections = [(0, 0), (4400, 1), (6900, 1), (9900, 2)]
+    trial, impact = measured(site(0, *thrice), site(1, *thrice), site(2, *thrice), elections=elections)
+    assert columns(trial, impact, *TIME_DOWN) == [[3] * 4, [4000] * 4, [0.5] * 4, ["unstable"] * 4]
+    assert columns(trial, impact, "downtime_ms", "leader_changes") == [[1500] * 4, [3] * 4]
+    assert impact.outages["B"].after_ms is None
+    terms = [(term.replica, term.start_ns / MS, term.end_ns / MS) for term in impact.terms]
+    assert terms == [(0, 0, 3000), (1, 4400, 6000), (1, 6900, 8500), (2, 9900, 11_000)]
+
+
+@pytest.mark.parametrize(
+    ("outages", "expected"),
+    [
+        ([], [0, 0, 0, "recovered"]),
+        ([(3000, 5000)], [1, 2000, 0.25, "recovered"]),
+        ([(3000, 4000), (4500, 5500)], [2, 2000, 0.25, "recovered"]),
+        ([(3000, 4000), (8000, 9000)], [2, 2000, 0.25, "unstable"]),
+        ([(3000, None)], [1, inf, 1, "down"]),
+    ],
+    ids=["none", "one", "two and then calm", "two that may go on", "lasting"],
+)
+def test_the_worst_surviving_site_stands_for_the_trial(outages, expected):
+    trial, impact = measured(site(0), site(1, *outages), site(2))
+    assert [of_all for *_, of_all in columns(trial, impact, *TIME_DOWN)] == expected
+
+
+def test_outages_that_repeat_only_at_the_faults_site_leave_the_trial_recovered():
+    trial, impact = measured(site(0, (3000, 4000), (5000, 6000), (7000, 8000)), site(1), site(2))
+    assert columns(trial, impact, "outages", "end_state") == [[3, 0, 0, 0], ["unstable", *["recovered"] * 3]]
+
+
+def test_the_gaps_of_a_lull_beside_one_lost_request_are_no_further_outages():
+    lost = operations([5000], [9000], site=1, attempts=2)
+    lulls = joined(*(operations([ms], [ms + 100], site=1) for ms in range(5000, 9000, 600)))
+    served = site(1, (3000, 5000))
+    served = served[(column(served, "due_ns") < 5000 * MS) | (column(served, "due_ns") >= 9000 * MS)]
+    trial, impact = measured(site(0), joined(served, lost, lulls), site(2))
+    assert columns(trial, impact, "outages", "end_state") == [[0, 1, 0, 1], ["recovered"] * 4]
+
+
+def test_the_share_of_a_trial_that_ends_early_is_that_of_its_full_length():
+    trial, impact = measured(site(0), site(1, (3000, 5000)), site(2))
+    planned = replace(trial, settings=replace(trial.settings, duration_s=23))
+    assert columns(planned, impact, "down_share") == [[0, 0.1, 0, 0.1]]
+
+
+@pytest.mark.parametrize(
+    ("wait_ms", "elections", "attempts", "expected"),
+    [(350, [(3200, 1)], 1, 350), (190, [(3100, 1)], 1, 0), (350, [], 1, 0), (350, [(3200, 1)], 2, 0)],
+    ids=["election", "hardly slower", "no election", "retry"],
+)
+def test_an_outage_that_the_gaps_hide_is_given_as_the_longest_wait(wait_ms, elections, attempts, expected):
+    """Other responses keep coming every 100 ms."""
+    delayed = operations([3010], [3010 + wait_ms], site=1, attempts=attempts)
+    trial, impact = measured(site(0), joined(site(1), delayed), site(2), elections=[(0, 0), *elections])
+    assert impact.outages["B"].unavailable_ms == 100
+    assert columns(trial, impact, "other_sites_ms", "total_downtime_ms")[0][-1] == expected
+    assert columns(trial, impact, "total_downtime_ms") == [[0, expected, 0, expected]]

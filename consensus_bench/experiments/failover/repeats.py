@@ -1,0 +1,118 @@
+"""All the outages of a trial, of which downtime is only the longest (docs/measures.md#repeated-outages)."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Mapping, Sequence
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+
+from consensus_bench.experiments.failover.downtime import (
+    MIN_EXTRA_GAP_MS,
+    TrialEvents,
+    gaps_after_fault,
+    longest_gap,
+    stalled_waits,
+)
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, Window, column, due_within, latencies_ns
+from consensus_bench.experiments.metrics.outage import DELAYED_NS
+
+if TYPE_CHECKING:
+    from consensus_bench.experiments.metrics.latency import Table
+
+Periods: TypeAlias = Sequence[tuple[int, int]]
+"""The start and the end of each of a site's outages in ns, in order."""
+_DELAYED_MS: Final = DELAYED_NS / NS_PER_MS
+_OVERDUE: Final = 3
+"""A short gap must hold up this many requests. With fewer, one lost request and a lull could pass for an outage."""
+_RECURRING: Final = 3
+"""The start and the end of one fault can each cause an outage, so only this many always count as repeating."""
+
+
+class Term(NamedTuple):
+    """The time in which a replica leads."""
+
+    replica: int
+    start_ns: int
+    end_ns: int
+
+
+def outage_periods(table: Table, events: TrialEvents, usual_ms: float, downtime_ms: float) -> Periods:
+    """Return the outages of the operations in ``table``: that of ``downtime_ms``, and each other clear one.
+
+    ``usual_ms`` is their longest gap before the fault.
+    """
+    if not downtime_ms:
+        return []
+    waits = stalled_waits(table, events)
+    longest = next((wait for wait in waits if len(wait) / NS_PER_MS == downtime_ms), longest_gap(table, events))
+
+    found: list[range] = []
+    for period in (longest, *_clear_gaps(table, events, usual_ms), *waits):
+        if all(period.stop <= other.start or other.stop <= period.start for other in found):
+            found.append(period)
+    return sorted((period.start, period.stop) for period in found)
+
+
+def _clear_gaps(table: Table, events: TrialEvents, usual_ms: float) -> list[range]:
+    """Return the gaps that chance does not explain. A long trial has many, so the rule for downtime is too weak."""
+    # A site that has become slower has longer gaps too, but one of a second is never ordinary.
+    latency_ms = _latency_ms(table, Window(events.fault_ns, events.window.end_ns))
+    ordinary_ms = max(usual_ms, latency_ms if latency_ms < _DELAYED_MS else 0.0)
+    least_ms = max(usual_ms + MIN_EXTRA_GAP_MS, min(2 * ordinary_ms + MIN_EXTRA_GAP_MS, _DELAYED_MS))
+    begin, end = gaps_after_fault(table, events)
+    is_long = end - begin >= least_ms * NS_PER_MS
+    gaps = map(range, begin[is_long], end[is_long])
+    return [gap for gap in gaps if _holds_up_requests(table, gap, round(ordinary_ms * NS_PER_MS))]
+
+
+def _latency_ms(table: Table, window: Window) -> float:
+    """Return the latency in ``window`` between outages. It is the lower quartile, because they delay many requests."""
+    import numpy as np
+
+    waits_ns = latencies_ns(table[due_within(table, window)], "execute")
+    return float(np.quantile(waits_ns, 0.25)) / NS_PER_MS if len(waits_ns) else math.inf
+
+
+def catches_up(table: Table, after_fault: Window) -> bool:
+    """Whether a site's backlog still drains between its outages in the second half of the time ``after_fault``."""
+    middle_ns = (after_fault.start_ns + after_fault.end_ns) // 2
+    return _latency_ms(table, Window(middle_ns, after_fault.end_ns)) < _DELAYED_MS
+
+
+def _holds_up_requests(table: Table, gap: range, ordinary_ns: int) -> bool:
+    """Whether requests were waiting for the responses that ``gap`` lacks, and not just one from long before."""
+    due_ns = column(table, "due_ns")
+    overdue = int(((gap.start - ordinary_ns <= due_ns) & (due_ns < gap.stop - ordinary_ns)).sum())
+    return overdue >= (1 if len(gap) >= DELAYED_NS else _OVERDUE)
+
+
+def repeat(periods: Periods, end_ns: int) -> bool:
+    """Whether outages repeat. Two do, unless the calm until ``end_ns`` lasts for twice their distance."""
+    if len(periods) != 2:
+        return len(periods) >= _RECURRING
+    (first_ns, _), (second_ns, resumed_ns) = periods
+    return end_ns - resumed_ns < 2 * (second_ns - first_ns)
+
+
+def time_down_ns(periods: Periods, during: range) -> int:
+    """Return how much of ``during`` the outages take."""
+    return sum(len(range(max(start, during.start), min(end, during.stop))) for start, end in periods)
+
+
+def ranked_sites(periods: Mapping[str, Periods], fault_sites: Collection[str]) -> list[str]:
+    """Return the sites that stand for a trial: those whose replica had no fault, or else all."""
+    return [site for site in periods if site not in fault_sites] or [*periods]
+
+
+def terms(elections: Sequence[tuple[int, int]], outages: Periods, end_ns: int) -> list[Term]:
+    """Return who leads when. A term ends with the next election, or with the start of the outage that this ends.
+
+    ``outages`` are those of all sites together.
+    """
+    found = []
+    held = [(at_ns, replica) for at_ns, replica in elections if at_ns < end_ns]
+    for (start_ns, replica), (next_ns, _) in pairwise([*held, (end_ns, -1)]):
+        stopped_ns = next((begin for begin, end in outages if begin < next_ns <= end), next_ns)
+        found.append(Term(replica, start_ns, max(start_ns, stopped_ns)))
+    return found
