@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
 from typing import Final
 
 from msgspec.structs import replace
@@ -29,17 +28,19 @@ def ranks_by_share(trials: Frame) -> bool:
 def decide_share(trials: Frame, by_downtime: Decision, spread_ms: float) -> Decision:
     """Rank the protocols of ``by_downtime`` by their time down. All trials are given about the same time."""
     medians = by_downtime.values["median"]
-    totals: dict[str, Mapping[int, float]] = {
-        name: dict.fromkeys(map(int, trials["seed"]), 0.0) for name in medians
-    }  # a protocol on which the fault had no effect has no trials
-    totals |= times_by_seed(trials, "total_downtime_ms", medians)
+    unaffected = dict.fromkeys(map(int, trials["seed"]), 0.0)  # such a protocol has no trials
+    totals = dict.fromkeys(medians, unaffected) | times_by_seed(trials, "total_downtime_ms", medians)
     left_out: dict[str, Reason] = {name: why for name, why in by_downtime.left_out.items() if why not in _OF_ONE_OUTAGE}
     found = decide_downtime(totals, spread_ms=spread_ms, left_out=left_out)
 
     shares = {name: median_trial(own[SHARE]) for name, own in split_by(trials, "protocol").items()}
     return replace(
         found,
-        values={"median": medians, SHARE: dict.fromkeys(medians, 0.0) | shares, "total": found.values["median"]},
+        values={
+            "median": medians,
+            SHARE: dict.fromkeys(medians, 0.0) | shares,
+            "total_downtime_ms": found.values["median"],
+        },
         leaders={SHARE: found.winners},
         margins={SHARE: found.margins["median"]} if found.margins else {},
         outcomes={},
@@ -49,23 +50,25 @@ def decide_share(trials: Frame, by_downtime: Decision, spread_ms: float) -> Deci
 
 def share_clauses(decision: Decision, trials: Frame) -> list[str]:
     """Say how often, and for what share of the time, each tier is down. The most stable comes first."""
-    totals = {name: ms for name, ms in decision.values["total"].items() if name not in decision.left_out}
+    totals = {name: ms for name, ms in decision.values["total_downtime_ms"].items() if name not in decision.left_out}
     counts = {name: median_trial(own["outages"]) for name, own in split_by(trials, "protocol").items()}
+    span_ms = median_trial(trials["total_downtime_ms"].replace(math.inf, math.nan) / trials[SHARE])
     clauses = []
     for tier in decision.tiers or [(name,) for name in totals]:
         by_text: dict[tuple[str, str], list[str]] = {}
         for name in tier:
-            by_text.setdefault(_verbs(counts.get(name, 0), totals[name], decision.values[SHARE][name]), []).append(name)
+            verbs = _verbs(counts.get(name, 0), totals[name], decision.values[SHARE][name], span_ms)
+            by_text.setdefault(verbs, []).append(name)
         clauses += [with_verb(names, *verbs) for verbs, names in by_text.items()]
     return clauses
 
 
-def _verbs(count: float, total_ms: float, share: float) -> tuple[str, str]:
+def _verbs(count: float, total_ms: float, share: float, span_ms: float) -> tuple[str, str]:
     """Return what one protocol does, and what several do."""
     if math.isinf(total_ms):
         return "does not recover", "do not recover"
     if not total_ms:
         return "has no downtime", "have no downtime"
     how_often = "once" if count == 1 else f"{count:g} times"
-    rest = f"down {how_often} in {outage_text(total_ms / share)}, for {share_text(share)} of the time"
+    rest = f"down {how_often} in {outage_text(span_ms)}, for {share_text(share)} of the time"
     return f"goes {rest}", f"go {rest}"

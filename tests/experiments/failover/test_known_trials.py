@@ -322,13 +322,19 @@ def test_the_share_of_a_trial_that_ends_early_is_that_of_its_full_length():
 
 @pytest.mark.parametrize(
     ("wait_ms", "elections", "attempts", "expected"),
-    [(350, [(3200, 1)], 1, 350), (190, [(3100, 1)], 1, 0), (350, [], 1, 0), (350, [(3200, 1)], 2, 0)],
-    ids=["election", "hardly slower", "no election", "retry"],
+    [
+        (350, [(3200, 1)], 1, 350),
+        (190, [(3100, 1)], 1, 0),
+        (350, [], 1, 0),
+        (350, [(3200, 1)], 2, 0),
+        (900, [(3200, 1)], 1, 0),
+    ],
+    ids=["election", "hardly slower", "no election", "retry", "one held request"],
 )
 def test_an_outage_that_the_gaps_hide_is_given_as_the_longest_wait(wait_ms, elections, attempts, expected):
     """Other responses keep coming every 100 ms."""
     delayed = operations([3010], [3010 + wait_ms], site=1, attempts=attempts)
     trial, impact = measured(site(0), joined(site(1), delayed), site(2), elections=[(0, 0), *elections])
     assert impact.outages["B"].unavailable_ms == 100
-    assert columns(trial, impact, "other_sites_ms", "total_downtime_ms")[0][-1] == expected
+    assert columns(trial, impact, "other_sites_ms") == [[None, expected, 0, expected]]
     assert columns(trial, impact, "total_downtime_ms") == [[0, expected, 0, expected]]
