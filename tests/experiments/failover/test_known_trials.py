@@ -270,6 +270,7 @@ def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_
 
 
 TIME_DOWN = ("outages", "total_downtime_ms", "down_share", "end_state")
+TWO_ELECTIONS = [(0, 0), (3900, 1), (5400, 2)]
 
 
 def test_outages_that_repeat_are_counted_and_added_up():
@@ -296,13 +297,24 @@ def test_outages_that_repeat_are_counted_and_added_up():
     ids=["none", "one", "two and then calm", "two that may go on", "lasting"],
 )
 def test_the_worst_surviving_site_stands_for_the_trial(outages, expected):
-    trial, impact = measured(site(0), site(1, *outages), site(2))
+    trial, impact = measured(site(0), site(1, *outages), site(2), elections=TWO_ELECTIONS)
     assert [of_all for *_, of_all in columns(trial, impact, *TIME_DOWN)] == expected
 
 
 def test_outages_that_repeat_only_at_the_faults_site_leave_the_trial_recovered():
-    trial, impact = measured(site(0, (3000, 4000), (5000, 6000), (7000, 8000)), site(1), site(2))
+    trial, impact = measured(
+        site(0, (3000, 4000), (5000, 6000), (7000, 8000)), site(1), site(2), elections=TWO_ELECTIONS
+    )
     assert columns(trial, impact, "outages", "end_state") == [[3, 0, 0, 0], ["unstable", *["recovered"] * 3]]
+
+
+@pytest.mark.parametrize(
+    ("fault", "state"), [("crash:leader@3", "recovered"), ("crash:leader@3+1,every=3", "unstable")]
+)
+def test_retries_after_a_single_crash_are_counted_but_do_not_repeat(fault, state):
+    sites = site(0), site(1, (3000, 4000), (6000, 7000), (8000, 9000)), site(2)
+    trial, impact = measured(*sites, fault=fault, elections=[(0, 0), (3900, 1)])
+    assert [of_all for *_, of_all in columns(trial, impact, "outages", "end_state")] == [3, state]
 
 
 def test_the_gaps_of_a_lull_beside_one_lost_request_are_no_further_outages():

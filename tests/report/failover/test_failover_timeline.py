@@ -65,7 +65,7 @@ def test_the_bins_hold_the_stored_operations(paused) -> None:
 
 @pytest.mark.slow
 def test_both_charts_mark_the_start_and_end_of_a_fault(paused) -> None:
-    *charts, _ = draw_timeline(paused, "pause:all").axes
+    *charts, _, _ = draw_timeline(paused, "pause:all").axes
     assert len(charts) == 2
     for axes in charts:
         marks = {round(line.get_xdata()[0], 6) for line in axes.lines if len(line.get_xdata()) == 2}
@@ -153,7 +153,7 @@ def test_a_line_ends_with_its_trials_and_no_burst_sets_the_axis(paused):
 
 @pytest.mark.slow
 def test_the_chart_has_the_throughput_of_the_stored_operations(paused) -> None:
-    top, latency, _ = draw_timeline(paused, "pause:all").axes
+    top, latency, _, _ = draw_timeline(paused, "pause:all").axes
     middles_s, ops = drawn_line(top)
     rows = pd.read_parquet(paused.folder / "operations.parquet")
     starts_s = rows["seed"].astype(str).map(paused.fault_starts_ms("pause:all")["raft"]) / 1000
