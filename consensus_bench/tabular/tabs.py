@@ -30,9 +30,11 @@ def with_one_tab_per_cell(lines: Iterable[str], sample: Sequence[str], file: str
     if separated and is_export:
         return lines
 
+    may_be_separated = separated and "" not in rows[0].rstrip().split("\t")[1:]  # each column would have a title
     for stop in _TAB_STOPS:
         if columns := _columns(rows, stop):
-            if separated and any(_placed(row, stop, columns) != _placed(row, _ONE_PER_CELL, separated) for row in rows):
+            differs = (_placed(row, stop, columns) != _placed(row, _ONE_PER_CELL, separated) for row in rows)
+            if may_be_separated and any(differs):
                 raise _unclear(file)
             return (_placed(line, stop, columns) for line in lines)
     if not separated and _is_padded(rows):

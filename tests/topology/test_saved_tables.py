@@ -50,6 +50,11 @@ def test_a_table_that_is_lined_up_with_tabs(load, stop, name, position):
         assert (found.sites, found.rtt_ms, found.warnings) == (sites, RTT_MS, ()), text
 
 
+def test_a_triangle_that_is_lined_up_with_tabs(load):
+    text = "\t\telm\tfir\tNew York\nelm\t\t-\t30\t50\nfir\t\t\t-\t70\nNew York\t\t\t-\n"
+    assert load(text).rtt_ms == RTT_MS
+
+
 def test_tabs_that_pad_without_lining_up(load):
     text = "from\tto\t\trtt_ms\nelm\tfir\t\t30\nelm\tFrankfurt am Main\t50\nfir\tFrankfurt am Main\t70\n"
     assert load(text).rtt_ms == RTT_MS

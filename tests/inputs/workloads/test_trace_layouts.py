@@ -298,6 +298,27 @@ def test_stated_sites_and_size_win_over_loosely_titled_columns():
     assert (prepared.client_sites, prepared.workload.size, len(prepared.replay.warnings)) == (sites, 16, 1)
 
 
+@pytest.mark.parametrize(
+    ("times", "key", "value"),
+    [
+        (["141058", "141059", "141100", "141101"], "time_format", "%H%M%S"),
+        (
+            [f"2024-03-31 {time}" for time in ("01:59:58", "01:59:59", "03:00:00", "03:00:01")],
+            "time_zone",
+            "Europe/Paris",
+        ),
+    ],
+)
+def test_a_saved_scenario_whose_log_has_an_unstated_clock_gets_a_remedy_that_works(times, key, value):
+    Path("t.csv").write_text("time,op,key\n" + "".join(f"{time},put,a\n" for time in times))
+    saved = 'version = 14\n[workload]\npreset = "t.csv"\n'
+    Path("saved.toml").write_text(saved)
+    with pytest.raises(ConfigError, match=f"--set workload.{key}={value}"):
+        prepare(load_scenario(Path("saved.toml")))
+    Path("saved.toml").write_text(f'{saved}{key} = "{value}"\n')
+    assert prepare(load_scenario(Path("saved.toml"))).replay.main.rows == 4
+
+
 def test_a_single_json_record_is_replayed_at_one_site():
     prepared = setup('{"time_ms": 0, "op": "put", "key": "a"}\n')
     assert (prepared.replay.main.rows, prepared.client_sites) == (1, prepared.sites[:1])
