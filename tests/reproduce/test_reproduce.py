@@ -15,14 +15,13 @@ import tomli_w
 from blank_figures import skip_rendering
 from checking_helpers import slow_except, slow_if
 from click.testing import CliRunner
-
 from msgspec.structs import replace
-from consensus_bench.migrations.experiments import migrate_case
-from consensus_bench.reproduce.cases import _overlay
+
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
+from consensus_bench.migrations.experiments import migrate_case
 from consensus_bench.reproduce import run
-from consensus_bench.reproduce.cases import prepare_case
+from consensus_bench.reproduce.cases import _overlay, prepare_case
 from consensus_bench.reproduce.experiment import Tolerance, read_experiment, shipped
 from consensus_bench.reproduce.measures import _over_trials
 from consensus_bench.reproduce.report import Reproduction
