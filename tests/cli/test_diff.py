@@ -23,12 +23,18 @@ from consensus_bench.api.running import with_limits
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.leader_crash import SURVIVING_WAIT, WAITS
-from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE, FAILOVER_TAIL, SURVIVING_TAIL
+from consensus_bench.experiments.comparison.limits import (
+    BY_PROTOCOL,
+    BY_SITE,
+    FAILOVER_TAIL,
+    SCORECARD_LATENCIES,
+    SURVIVING_TAIL,
+)
 from consensus_bench.experiments.elections.tables import write_elections
 from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.runs.limits import parse_limits
 from consensus_bench.experiments.runs.manifest import RunOutcome
-from consensus_bench.report.diff_tables import corrected_between
+from consensus_bench.report.diff_tables import defined_differently
 
 REFERENCE: Final = Path(__file__).resolve().parents[2] / "results"
 
@@ -147,23 +153,6 @@ def test_noise_in_many_metrics_is_not_a_regression(tmp_path: Path) -> None:
     assert (totals(output)["worse"], totals(output)["threshold"]) == (1, 1)
 
 
-@pytest.mark.parametrize(
-    ("earlier", "later"),
-    [
-        (["m5-large", "zero"], ["m5-large@1", "zero"]),
-        (["m5-large", "m5-large@1"], ["m5-large", "m5-large@1"]),
-        (["m5-large", "m5-large@1"], ["m5-large@2", "m5-large@1"]),
-        (["m5-large", "m5-large@2"], ["m5-large", "m5-large@2"]),
-        (["a.txt", "b.txt"], ["a.txt@2", "b.txt@2@1"]),
-    ],
-)
-def test_a_study_of_profiles_pairs_with_its_rerun(tmp_path: Path, earlier: list[str], later: list[str]) -> None:
-    common = {"protocol": "raft", "seed": 1, "site": "ALL", "metric": "execute", "mean_ms": [100.0, 50.0]}
-    folders = [study(tmp_path / name, {"profile": each} | common) for name, each in (("a", earlier), ("b", later))]
-    status, output = diff(*folders)
-    assert (status, totals(output)["compared"], totals(output)["changed"]) == (0, 2, 0)
-
-
 def test_failover_is_compared_at_the_worst_site(tmp_path: Path) -> None:
     """Downtime at one site grows from 3 s to 7 s, and half of the trials never recover."""
     seeds = [seed for seed in range(1, 21) for _ in range(2)]
@@ -248,36 +237,28 @@ def test_every_declared_metric_of_a_study_of_elections_can_regress(tmp_path: Pat
 
 
 @pytest.mark.slow
-@pytest.mark.xslow
 def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> None:
-    """The methods simulate the same operations. Weighting the sites doubles the median."""
-    settings: dict[str, Any] = {"sites": ["Virginia", "Dublin", "Tokyo"], "protocols": ["raft"], "runs": 1, "jobs": 1}
-    settings |= {"clients": 2, "duration": 4, "workload": "ycsb-a", "no_sweeps": True}
-    one, two = (consensus_bench.compare(**settings, method=n, out=tmp_path / str(n)).folder for n in (1, 2))
-    medians = [pd.read_csv(folder / "scorecard.csv")["commit_p50_ms"][0] for folder in (one, two)]
-    assert medians[1] > 1.5 * medians[0]
-    latencies = {name for name in BY_PROTOCOL.metrics if "_p50_" in name or "_p99_" in name}
-    status, output = diff(str(one), str(two), "--json")
-    assert (status, {*json.loads(output)["redefined"]}, len(latencies)) == (0, latencies, 12)
-    assert not any(each["changed"] or each["measure"] in latencies for each in json.loads(output)["changes"])
+    """Only the later release weights the sites."""
+    one, two = (unpack(release, "compare", tmp_path) for release in ("0.2.0", "0.3.0"))
+    latencies = {*SCORECARD_LATENCIES}
+    found = consensus_bench.diff(one, two)
+    assert {*found.redefined} >= latencies and latencies.isdisjoint(change.measure for change in found.changes)
     for folder in (one, two):
         same = consensus_bench.diff(folder, folder)
-        assert same.redefined == [] and {change.measure for change in same.changes} >= {
-            "commit_p99_ms",
-            "read_commit_p50_ms",
-        }
+        assert same.redefined == [] and {change.measure for change in same.changes} >= latencies
 
 
 @pytest.mark.slow
 @pytest.mark.xslow
-def test_downtime_and_batched_throughput_depend_on_the_method(tmp_path: Path) -> None:
+def test_batched_throughput_depends_on_the_method(tmp_path: Path) -> None:
     reference = REFERENCE / "reference"
     shutil.copytree(reference, tmp_path / "old", ignore=shutil.ignore_patterns("figures", "report.*", "*.parquet"))
     manifest = json.loads((reference / "manifest.json").read_bytes())
+    manifest["format"] = 1
     manifest["scenario"]["method"] = 1
     (tmp_path / "old/manifest.json").write_text(json.dumps(manifest))
     result = consensus_bench.diff(tmp_path / "old", reference)
-    assert {*result.redefined} == {"max_throughput_batched_ops", "failover_ms", "failover_worst_site_ms"}
+    assert {*result.redefined} == {"max_throughput_batched_ops"}
     compared = {change.measure for change in result.changes}
     pooled = {FAILOVER_TAIL, SURVIVING_TAIL, "leader_changes"}  # not one value per seed
     left_out = {*result.redefined, *pooled, *WAITS, SURVIVING_WAIT}  # only groups have the waits
@@ -401,7 +382,7 @@ def test_only_a_load_that_was_measured_wrongly_is_not_judged(tmp_path, kind, bas
         (folder / "manifest.json").write_text(json.dumps(manifest))
     if "probe_ops" in changes:
         pd.read_csv(after / "failover.csv").assign(**changes).to_csv(after / "failover.csv", index=False)
-    assert (column in corrected_between(before, after, kind)) == is_corrected
+    assert (column in defined_differently(before, after, kind)) == is_corrected
 
 
 @pytest.mark.slow

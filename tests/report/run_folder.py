@@ -126,7 +126,7 @@ def manifest(protocols: tuple[str, ...], seeds: int) -> dict[str, Any]:
     """Return the manifest of the synthetic run."""
     places = {"us-east-1": (39.04, -77.49), "eu-west-1": (53.35, -6.26)}
     return {
-        "format": 1, "name": "made-up", "created": "2026-01-01T00:00:00Z", "wall_seconds": 1.0,
+        "format": 2, "name": "made-up", "created": "2026-01-01T00:00:00Z", "wall_seconds": 1.0,
         "command": "consensus-bench compare --name made-up", "complete": True,
         "code": {"version": "0", "commit": None, "dirty": None, "sha256": "0" * 64}, "versions": {"python": "3"},
         "scenario": msgspec.to_builtins(Scenario(name="made-up")), "seeds": list(range(1, seeds + 1)),

@@ -76,4 +76,4 @@ def test_the_report_draws_the_figures_of_its_sections(comparison, monkeypatch, t
     monkeypatch.setattr(write, "draw_panels", lambda _run, _stage, names: drawn.extend(names) or {})
     monkeypatch.setattr(write, "write_run_report", lambda _run, _title, _parts, draw, _out: draw(tmp_path))
     write.write_report_of(comparison)
-    assert {"latency", "throughput", "failover", "breakdown"} <= {*drawn}
+    assert {"latency", "throughput", "failover"} <= {*drawn} and "breakdown" not in drawn

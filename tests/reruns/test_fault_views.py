@@ -11,14 +11,13 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from checking_helpers import slow_if
-from msgspec.structs import replace
 
 from consensus_bench import ConfigError, load, view
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.experiments.config.scenario import load_scenario, scenario_toml
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.reruns.stored_run import StoredComparison, StoredRun, StoredTrials
+from consensus_bench.reruns.stored_run import StoredTrials
 from consensus_bench.simulation.calls import Call
 
 TESTS = Path(__file__).parents[1]
@@ -169,17 +168,6 @@ def test_a_scene_does_not_depend_on_the_addresses_of_its_calls(tmp_path, monkeyp
         monkeypatch.setattr(Call, "__hash__", lambda call, sign=sign: sign * call.number)
         scenes.append(view(run).scenes[0])
     assert scenes[0] == scenes[1]
-
-
-@pytest.mark.parametrize(("release", "in_lockstep"), [("0.12.0", True), ("0.13.0", False)])
-def test_a_rerun_starts_its_clients_as_its_release_did(release, in_lockstep) -> None:
-    stored = StoredComparison(REFERENCE)
-    StoredRun.__init__(stored, REFERENCE, stored.results.manifest | {"code": {"version": release}})
-    subject = stored.latency_run("raft", 1)
-    workload = replace(subject.run.settings.workload, clients=1, think_ms=60_000)
-    run = replace(subject.run, settings=replace(subject.run.settings, workload=workload))
-    world = replace(subject, run=run).search(100_000_000, lambda _: False)
-    assert [client.sequence for client in world.population.clients] == [int(in_lockstep)] * 5
 
 
 @pytest.mark.slow

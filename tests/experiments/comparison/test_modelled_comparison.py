@@ -123,7 +123,7 @@ def test_every_table_has_the_values_of_the_formulas(monkeypatch, tmp_path, golde
         "execute_p50_ms": [120, 120, 130], "execute_p99_ms": [160, 210, 170], "commit_p50_ms": [118, 118, 128],
         "private_p50_ms": [120, 120, 130], "contended_p50_ms": [120, 170, 130], "contended_count": [60, 60, 60],
         "max_throughput_ops": [6200, 3000, 2000], "max_throughput_best_ops": [87_000, 3000, 2000],
-        "failover_ms": [1200, 100, 1200], "failover_worst_site_ms": [1220, 1200, 1220], "leader_changes": [0, 0, 0],
+        "leader_changes": [0, 0, 0],
         "failover_other_sites_ms": [1320, 0, 1320], "failover_crashed_site_ms": [1200] * 3,
         "failover_contended_ms": [1320, 1220, 1320],
     }  # fmt: skip

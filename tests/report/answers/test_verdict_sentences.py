@@ -29,7 +29,7 @@ from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.outcomes.capacities import capacities, with_assumed_cost
 from consensus_bench.report.winners.decision import Decision
 from consensus_bench.report.winners.downtime import decide_downtime
-from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency, ties_only_by_outage
+from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency
 from consensus_bench.report.winners.throughput import Capacity, decide_throughput
 
 INF = math.inf
@@ -140,7 +140,6 @@ def test_an_unconfirmed_side_of_a_trade_off_is_only_possible(lower, other):
 def test_a_decision_says_why_it_was_made(decision, reasons):
     names = ["is_by_availability", "has_unequal_loads", "ties_only_by_outage", "leads_only_in_tail"]
     assert [name for name in names if getattr(decision, name)] == reasons
-    assert ties_only_by_outage(decision) == decision.ties_only_by_outage
 
 
 def maxima(*values):

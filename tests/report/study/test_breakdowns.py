@@ -77,11 +77,11 @@ def test_a_folded_row_lists_its_settings_unless_it_has_them_all(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("last_factor", "shown"), [(1.05, ["study-1"]), (1.5, ["study-2", "study-1"])])
-def test_a_chart_that_repeats_the_first_leaves_the_page_but_keeps_its_file(tmp_path, last_factor, shown):
+def test_a_chart_that_repeats_the_first_leaves_the_page_but_can_be_plotted(tmp_path, last_factor, shown):
     rows = latencies(grid(x=(0, 10)), sites={"eu-west-1": 100, "ALL": 100})
     study = write(tmp_path, [row | {"p99_ms": row["mean_ms"] * (last_factor if row["x"] else 1)} for row in rows])
     assert [name for _, name, _, _ in study.figures()] == shown
-    assert [*study.chart_files()] == ["study-1", "study-2"]
+    assert {"study-1", "study-2"} <= {*study.whole_figures()}
 
 
 def test_a_site_that_only_one_seed_hits_has_a_range_and_a_rough_p99_is_marked(tmp_path):

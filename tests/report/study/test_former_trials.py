@@ -3,7 +3,7 @@
 import pandas as pd
 import pytest
 
-from consensus_bench.report.study.former_trials import _with_other_sites
+from consensus_bench.migrations.tables import migrate_study_results
 
 
 def trials(fault="crash-leader", retried=(1, 1, 0, 2, 1, 0, 0, 1)):
@@ -14,7 +14,7 @@ def trials(fault="crash-leader", retried=(1, 1, 0, 2, 1, 0, 0, 1)):
 
 @pytest.mark.parametrize(("fault", "ms"), [("crash-leader", [3400, 1600]), ("partition:leader|*", [3400, 3100])])
 def test_the_worst_site_that_kept_its_replica_sets_the_downtime(fault, ms):
-    assert _with_other_sites(trials(fault), {}).query("site == 'ALL'")["other_sites_ms"].tolist() == ms
+    assert migrate_study_results(trials(fault), {}).query("site == 'ALL'")["other_sites_ms"].tolist() == ms
 
 
 @pytest.mark.parametrize(
@@ -29,4 +29,4 @@ def test_the_worst_site_that_kept_its_replica_sets_the_downtime(fault, ms):
     ],
 )
 def test_nothing_is_guessed(rows, settings):
-    assert "other_sites_ms" not in _with_other_sites(rows, settings)
+    assert "other_sites_ms" not in migrate_study_results(rows, settings)

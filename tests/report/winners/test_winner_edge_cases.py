@@ -14,7 +14,7 @@ from consensus_bench.report.winners.latency import (
     Standing,
     decide_latency,
     deciding_statistic,
-    leading,
+    latency_tiers,
     outcome,
     tail_name,
 )
@@ -94,8 +94,9 @@ def test_a_lead_needs_a_common_seed():
 
 def test_one_seed_ranks_a_mean_but_no_tail():
     ms = pd.Series({"a": 100, "b": 200})
-    assert [leading(ms, ms.to_frame().T, name) for name in ("mean", "p99")] == [["a"], None]
-    assert leading(ms, pd.DataFrame({"a": [100]})) == []
+    tiers = [latency_tiers(Latencies.of(name, ms, ms.to_frame().T), Standing()) for name in ("mean", "p99")]
+    assert tiers == [(("a",), ("b",)), ()]
+    assert latency_tiers(Latencies.of("mean", ms, pd.DataFrame({"a": [100]})), Standing()) == (("a", "b"),)
 
 
 def test_a_seed_in_which_both_are_unbounded_confirms_nothing():

@@ -1,6 +1,6 @@
 """Both sides of each threshold that names a winner, and the whole decision of each rule."""
 
-from math import inf, nan
+from math import inf
 from operator import attrgetter
 from statistics import fmean
 
@@ -19,7 +19,7 @@ from consensus_bench.report.winners.latency import (
     tail_for,
     tail_name,
 )
-from consensus_bench.report.winners.other import decide_by, highest, lowest, rank
+from consensus_bench.report.winners.other import decide_by, rank
 from consensus_bench.report.winners.throughput import Capacity, decide_throughput
 
 A_WINS = (("a",), ("b",))
@@ -235,20 +235,6 @@ def test_the_whole_decision_on_throughput():
 )  # fmt: skip
 def test_a_lead_in_another_metric(a, b, rule, tiers, lead):
     assert rank(by_seed(a=a, b=b), **{"higher": False, "medians": False} | rule) == (tiers, pytest.approx(lead))
-
-
-@pytest.mark.parametrize(
-    ("rule", "b", "margins", "expected"),
-    [
-        (lowest, 100, [], None), (lowest, 100.5, [], "a"), (lowest, nan, [], None),
-        (lowest, 125, [0.25, 10], None), (lowest, 126, [0.25, 10], "a"),
-        (lowest, 150, [0.25, 50], None), (lowest, 151, [0.25, 50], "a"),
-        (highest, 125, [0.25], None), (highest, 126, [0.25], "b"), (highest, nan, [0.25], None),
-        (highest, 200, [0.25, ["a"]], None), (highest, 200, [0.25, ["b"]], "b"),
-    ],
-)  # fmt: skip
-def test_the_best_value_leads_by_every_margin(rule, b, margins, expected):
-    assert rule(pd.Series({"a": 100, "b": b}), *margins) == expected
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,85 @@
+"""Finds the combination of each run in an untabulated study that stores no plan (see migrations/studies.py).
+
+Such a folder names a run only by a hash of the code and the settings. The study is therefore planned again, and each
+hash is computed as its release did. A setting that is not reconstructed exactly leaves a run unrecognised, but never
+assigns it to the wrong combination.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.experiments.config.foreign_code import foreign_code
+from consensus_bench.experiments.config.resolve import topology_of
+from consensus_bench.experiments.config.stored_scenarios import upgrade_scenario
+from consensus_bench.experiments.config.toml import load_toml
+from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.study.spec import Study, prepare_study
+from consensus_bench.experiments.study.tasks import FaultTrial, Simulation, Work
+from consensus_bench.migrations.nested import setting_tables
+from consensus_bench.migrations.studies import RUN_NAMES, RunNames
+from consensus_bench.simulation.network import Geography
+from consensus_bench.simulation.profiles import Profile, find_profile
+from consensus_bench.topology import Topology, load_topology
+
+
+def replanned(folder: Path) -> Study | None:
+    """Plan the study in ``folder`` with the keys of its release. Returns None if that would run a user's code."""
+    names = RUN_NAMES.get((read_manifest(folder) or {}).get("code", {}).get("version"))
+    if names is None:
+        return None
+    path = folder / "scenario.toml"
+    try:
+        scenario, _ = upgrade_scenario(load_toml(path, "a scenario"), path)
+        scenario.pop("defaults", None)  # only the options that the user set were hashed
+        if _names_code(scenario):
+            return None
+        study = prepare_study(scenario)
+    except ConfigError:  # the scenario or an input file is gone
+        return None
+
+    load = cache(load_topology)
+    former = {key: _former_key(run.work, names, load) for key, run in study.runs.items()}
+    points = [(point, [former[key] for key in keys]) for point, keys in study.points]
+    return msgspec.structs.replace(study, points=points)
+
+
+def _names_code(scenario: Mapping[str, Any]) -> bool:
+    """Whether planning may import a user's code or start a host. Such a folder has no other spelling of a key."""
+    keys = {key for table in setting_tables(scenario) for key in table}
+    has_host = "lib-" in str(scenario.get("protocols"))
+    return has_host or bool(keys & {"protocol", "process", "processes", "set"} or foreign_code(scenario))
+
+
+def _former_key(work: Work, names: RunNames, load: Callable[..., Topology]) -> str:
+    def delays_ns(places: tuple[str, ...]) -> Any:  # the hash also covered the delays between client sites
+        assert isinstance(work, Simulation | FaultTrial)
+        return topology_of(work.scenario, load).submatrix(places).delays_ns(None, work.scenario.local_rtt_ms)
+
+    spec, settings = work.hashed()
+    if isinstance(work, FaultTrial):
+        settings = settings[: names.trial_parts] if names.trial_parts > 1 else settings[0]
+    return names.key(spec, _as_in(names, settings, delays_ns))
+
+
+def _as_in(names: RunNames, value: Any, delays_ns: Callable[[tuple[str, ...]], Any]) -> Any:
+    """Convert ``value`` to plain data without the fields that were added since."""
+    if isinstance(value, Geography) and len(value.places) > len(value.replicas) + 1:
+        value = msgspec.structs.replace(value, one_way_ns=delays_ns(value.places))
+    if isinstance(value, Profile) and value == find_profile("m5-large"):  # a study that varies profiles has today's
+        value = msgspec.structs.replace(value, source=names.default_source, **names.default_costs)
+    if isinstance(value, msgspec.Struct):
+        found = {}
+        for name, plain in msgspec.to_builtins(value).items():
+            if name in names.fields:
+                found[name] = _as_in(names, getattr(value, name, plain), delays_ns)  # a tag is no attribute
+        return found
+    if isinstance(value, tuple | list):
+        return [_as_in(names, each, delays_ns) for each in value]
+    return names.text(value) if isinstance(value, str) else value

@@ -1,0 +1,83 @@
+"""How releases 0.2.0 and 0.3.0 named and laid out the runs of a study. Later ones store a plan beside the runs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from hashlib import sha256
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+
+class RunNames(NamedTuple):
+    """What the name of a run's file depended on, besides its protocol and settings."""
+
+    package_hash: str
+    fields: frozenset[str]
+    """The names of all fields in the hashed settings, at any depth."""
+    default_costs: Mapping[str, float]
+    """The costs of the default profile that differ from today's."""
+    default_source: str
+    trial_parts: int
+    """How many parts of a failover trial were hashed. A single one stood alone."""
+
+    def key(self, spec: str, settings: Any) -> str:
+        """Name the run of the protocol ``spec`` with the plain ``settings``, which have only ``fields``."""
+        encoded = msgspec.json.encode(settings)
+        return sha256(f"{spec} {self.package_hash}  {encoded!r}".encode()).hexdigest()[:24]
+
+    def text(self, text: str) -> str:
+        """Return the former wording of a setting. A profile's source lists the costs that differ from its base."""
+        if not text.startswith(_CHANGED_PROFILE):
+            return text
+        defaults = {f"{name}={cost:g}" for name, cost in self.default_costs.items()}
+        changes = [each for each in text.removeprefix(_CHANGED_PROFILE).split(", ") if each not in defaults]
+        return _CHANGED_PROFILE + ", ".join(changes) if changes else self.default_source
+
+
+_CHANGED_PROFILE: Final = "m5-large with "
+_FIELDS: Final = (
+    "after at backlog_ms bandwidth_mbps byte_ns candidate_write client_timeout_ms clients conflict conflict_us "
+    "crashable cv delay delay_ns dependency_us detected digest disk disk_mbps drain_s duration duration_s every "
+    "execute_us factor faults first_leader fsync_cv fsync_ms gap geography hot_keys hot_move_every inserts jitter "
+    "keys kind kinds link_mbps members name nemesis offset one_way one_way_ns options period places ppm processes "
+    "profile protocol rate reads receive_us records replicas reroute seed send_us sites size source spread staggered "
+    "start stop stopped_at_most survivors swaps swarm target think_ms times to topology trace vote_write warmup_s "
+    "when which workload"
+)
+_ADDED_FIELDS: Final = (
+    "batch_us connections fsync_percentiles_ms layout learners preloaded request_us route tcp_window_kb witnesses"
+)
+_UNEVEN_COSTS: Final = {"receive_us": 12.5, "send_us": 0.5}
+RUN_NAMES: Final = {
+    "0.2.0": RunNames(
+        "de715cae256d879576a6e394d4707cf7ccfbab0b4276605eaa60304f7c04fd0a",
+        frozenset(_FIELDS.split()),
+        _UNEVEN_COSTS | {"execute_us": 0.0, "tcp_window_kb": 0.0},
+        "CPU per message and NIC: the Paxi authors' model of an m5.large (acharapko/ppm, sim_graph_local.py); CPU per "
+        "dependency: fitted to EPaxos' lead in 'Scalable but Wasteful' (HotStorage 2021); fsync: an SSD in the etcd "
+        "v3.5 documentation; CPU per byte and per conflict, and disk bandwidth: assumed",
+        trial_parts=1,
+    ),
+    "0.3.0": RunNames(
+        "ed59e57505e74a0a5bf6f96e71ee83da743253a8d2751b0466c14e3d2b9188d5",
+        frozenset([*_FIELDS.split(), *_ADDED_FIELDS.split()]),
+        _UNEVEN_COSTS,
+        "CPU per message and NIC: the Paxi authors' model of an m5.large (acharapko/ppm, sim_graph_local.py); CPU per "
+        "command: fitted to the write throughput at the leader in etcd's documentation; CPU per dependency: fitted to "
+        "EPaxos' lead in 'Scalable but Wasteful' (HotStorage 2021); fsync: an SSD in the etcd v3.5 documentation; TCP "
+        "window: Linux's default; CPU per byte and per conflict, and disk bandwidth: assumed",
+        trial_parts=2,
+    ),
+}
+"""By the version in the study's manifest."""
+
+_FAILOVER_COLUMNS: Final = (
+    "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
+    "given_up", "retried", "duplicates", "recovered90_ms",
+)  # fmt: skip
+
+
+def former_columns(columns: Sequence[str], width: int) -> tuple[str, ...]:
+    """Name the ``width`` cells of a stored row. Today's ``columns`` begin with them, except in a failover study."""
+    return _FAILOVER_COLUMNS if "detect_ms" in columns else tuple(columns[:width])
