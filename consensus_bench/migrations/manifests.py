@@ -88,15 +88,15 @@ def _table(value: Any) -> Mapping[str, Any]:
 
 
 def _code(stored: Mapping[str, Any]) -> Any:
-    """The first release's ``elections`` recorded only the hash, and its other commands no version."""
+    """At first, ``elections`` recorded only the hash."""
     code = stored.get("code", {})
     if isinstance(code, str):
         code = {"sha256": code}
-    return {"version": "0.1.0", **code} if isinstance(code, Mapping) else code
+    return {"version": "0.3.0 or earlier", **code} if isinstance(code, Mapping) else code
 
 
 def _release(stored: Mapping[str, Any]) -> tuple[int, ...]:
-    version = str(_table(_code(stored)).get("version"))
+    version = str(_table(stored.get("code")).get("version", "0.1.0"))
     return tuple(map(int, re.findall(r"\d{1,9}", version)[:2]))
 
 

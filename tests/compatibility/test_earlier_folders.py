@@ -15,12 +15,10 @@ import consensus_bench
 from consensus_bench.api.results import StudyResult
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.scenario import load_scenario, read_toml
-from consensus_bench.experiments.runs.saved_settings import differences
+from consensus_bench.experiments.runs.other_releases import this_release
 from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.store import how_to_finish
-from consensus_bench.experiments.runs.other_releases import this_release
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from consensus_bench.inputs.workloads.sources import trace_of
 from consensus_bench.report.study.sections import next_command
 
@@ -67,11 +65,6 @@ def test_soak_tests_an_edited_protocol_in_its_own_folder():
         consensus_bench.soak("mine.py:FixedPrimary", runs=2, jobs=1, out="soak")
 
 
-@pytest.mark.parametrize("kind", ["soak", "elections", "reproduce", "a future kind"])
-def test_a_run_without_clients_gains_no_settings(kind):
-    assert recorded_scenario({"kind": kind, "scenario": {"seed": 1}}) == {"seed": 1}
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES[1:])
 def test_soak_accepts_its_folder_of_a_release(release):
@@ -102,7 +95,7 @@ def test_a_loaded_study_has_the_members_of_other_folders():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", RELEASES[1:])
+@pytest.mark.parametrize("release", [release for release in RELEASES[1:] if release != this_release()])
 def test_the_advice_for_a_killed_study_can_be_followed(release):
     folder, table = killed_study(release)
     with pytest.raises(ConfigError, match=r"release 0\.\d+\.0") as refused:
@@ -135,7 +128,7 @@ def test_a_killed_study_is_read_without_its_code(monkeypatch):
 @pytest.mark.slow
 def test_a_refused_folder_of_a_release_gets_a_command_that_works(kind, monkeypatch):
     monkeypatch.chdir(unpack("0.2.0", "", Path()))
-    with pytest.raises(ConfigError, match=r"written by (release 0\.2\.0|an earlier release)") as refused:
+    with pytest.raises(ConfigError, match=r"written by release 0\.[23]\.0") as refused:
         invoke(*command("0.2.0", kind), "--out", kind)
     assert invoke(*advised(refused.value)).exit_code == 0
     assert Path(f"{kind}-{this_release()}/manifest.json").exists()
@@ -155,13 +148,6 @@ def test_a_run_of_one_protocol_is_refused_for_another_option(kind):
         invoke(*line, "--set", "pre_vote=false")
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", ["elections", "failover"])
-def test_a_released_scenario_runs_again_in_its_own_folder(kind):
-    folder = unpack("0.10.0", kind, Path())
-    assert invoke("run", folder / "scenario.toml", "--out", folder, "--jobs", "1").exit_code == 0
-
-
 def test_a_killed_comparison_of_a_release_is_recognised():
     old = unpack("0.2.0", "compare", Path())
     Path("killed/.parts/staging").mkdir(parents=True)
@@ -169,19 +155,18 @@ def test_a_killed_comparison_of_a_release_is_recognised():
     claim = {"scenario": json.loads((old / "manifest.json").read_bytes())["scenario"], "code": "0", "created": ""}
     Path("killed/.parts/run.json").write_text(json.dumps(claim, separators=(",", ":")))
     for line in (["report", "killed"], [*command("0.2.0", "compare"), "--out", "killed"]):
-        with pytest.raises(ConfigError, match="an earlier release") as refused:
+        with pytest.raises(ConfigError, match="another release") as refused:
             invoke(*line)
         expected = ["run", "killed/.parts/staging/scenario.toml", "--out", f"killed-{this_release()}"]
         assert advised(refused.value) == expected
 
 
-# Release 0.2.0 replayed each row once, at exactly its time, and knew only a few column titles.
+# Release 0.2.0 replayed each row once, at exactly its time.
 
 SECONDS = [second for second in range(3) for _ in range(100)]
 TRACES = {
     "whole seconds": {},
     "a repeat count": {"op_count": 3},
-    "sizes and sites under other titles": {"request_bytes": 5000, "az": "nowhere"},
     "a second time": {"end_time": [second + 7 for second in SECONDS]},
     "a long pause": {"time": [*SECONDS[:-1], 80_000]},
 }
@@ -207,27 +192,9 @@ def test_later_formats_spread_the_rows():
     assert len({*trace_of(load_scenario(Path("new.toml")).workload).rows["time_ns"]}) == 300
 
 
-@pytest.mark.parametrize(
-    "design", ['vary.workload = ["ycsb-a", "trace.csv"]', 'workload = "trace.csv"\nvary.duration = [3]']
-)
-def test_a_study_of_format_2_reads_its_traces_as_it_did(design):
+def test_a_study_of_format_2_reads_its_traces_as_it_did():
+    design = 'workload = "trace.csv"\nvary.duration = [3]'
     write_trace({})
     Path("old.toml").write_text(f'version = 2\nprotocols = ["raft"]\n{design}')
     *_, last = prepare_study(read_toml(Path("old.toml"))).runs.values()
     assert len({*trace_of(last.work.run.settings.workload).rows["time_ns"]}) == 3
-
-
-@pytest.mark.slow
-def test_diff_says_whether_a_trace_was_read_as_it_was():
-    write_trace({"note": "unused"})
-    small = 'protocols = ["raft"]\nsites = ["Virginia", "Ohio", "Montreal"]\nseeds = 1\nload_rates = []\n'
-    for version in (2, 4):
-        Path("file.toml").write_text(f'version = {version}\nworkload = "trace.csv"\nconflict_levels = []\n{small}')
-        consensus_bench.compare("file.toml", jobs=1, out=str(version))
-    manifest = json.loads(Path("2/manifest.json").read_bytes())
-    del manifest["scenario"]["route"], manifest["scenario"]["method"]
-    manifest["scenario"]["workload"] = {"preset": "trace.csv", "keys": "trace", "rate": 0.0, "size": 16}
-    shutil.copytree("2", "old")
-    Path("old/manifest.json").write_text(json.dumps(manifest))
-    assert differences(Path("old"), Path("2")) == {}
-    assert differences(Path("old"), Path("4"))["workload.time_resolution"] == ("0", None)

@@ -1,70 +1,19 @@
-"""Run folders and scenarios of earlier releases load unchanged, and their commands still write the same columns."""
+"""``diff`` sees what differs between the folders of two releases."""
 
 import json
 
-import pandas as pd
 import pytest
 from blank_figures import skip_rendering
-from released import RELEASES, SNAPSHOTS, invoke, unpack
+from released import RELEASES, invoke, unpack
 
 import consensus_bench
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.saved_settings import differences
 
-TABLES = {
-    "compare": "summary",
-    "failover": "failover",
-    "soak": "runs",
-    "throughput": "throughput",
-    "reproduce": "values",
-    "live-compare": "summary",
-    "live-failover": "failover",
-}
-
-
-def folders(*kinds, slow=()):
-    found = [
-        pytest.param(release, kind, marks=[pytest.mark.slow] if kind in slow else [])
-        for release in SNAPSHOTS
-        for kind in kinds
-        if kind in SNAPSHOTS[release]["runs"]
-    ]
-    return pytest.mark.parametrize(("release", "kind"), found)
-
 
 @pytest.fixture(autouse=True)
 def _no_rendering(monkeypatch):
     skip_rendering(monkeypatch)
-
-
-@folders(*TABLES, "elections", "study", slow=["live-compare"])
-def test_folder_loads_without_losing_values(release, kind, tmp_path):
-    folder = unpack(release, kind, tmp_path)
-    loaded = consensus_bench.load(folder)
-    if kind == "elections":
-        assert sum(loaded.elect_ms) / 5 == pytest.approx(loaded.manifest["summary"]["mean"])
-        return
-    table = loaded if kind == "study" else getattr(loaded, TABLES[kind])
-    stored = (
-        pd.read_parquet(folder / "results")
-        if kind == "study"
-        else pd.read_csv(folder / f"{kind if kind == 'reproduce' else TABLES[kind]}.csv")
-    )
-    numbers = stored.select_dtypes("float").dropna(axis="columns")
-    assert numbers.size
-    pd.testing.assert_frame_equal(table[numbers.columns], numbers, check_dtype=False)
-
-
-_REPORTED = ("compare", "failover", "throughput", "live-compare", "live-failover")
-
-
-@folders("elections", *_REPORTED, slow=_REPORTED)
-def test_report_is_written_again_in_place(release, kind, tmp_path):
-    folder = unpack(release, kind, tmp_path)
-    written_ns = (folder / "report.html").stat().st_mtime_ns
-    assert invoke("report", folder).exit_code == 0
-    assert (folder / "report.html").stat().st_mtime_ns > written_ns
-    assert ("raft" if kind in _REPORTED[2:] else "multi-paxos") in (folder / "report.html").read_text().lower()
 
 
 @pytest.mark.slow

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import cache
-from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -17,9 +16,6 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.foreign_code import foreign_code
 from consensus_bench.experiments.config.resolve import topology_of
-from consensus_bench.experiments.config.stored_scenarios import upgrade_scenario
-from consensus_bench.experiments.config.toml import load_toml
-from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.spec import Study, prepare_study
 from consensus_bench.experiments.study.tasks import FaultTrial, Simulation, Work
 from consensus_bench.migrations.nested import setting_tables
@@ -29,19 +25,14 @@ from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.topology import Topology, load_topology
 
 
-def replanned(folder: Path) -> Study | None:
-    """Plan the study in ``folder`` with the keys of its release. Returns None if that would run a user's code."""
-    names = RUN_NAMES.get((read_manifest(folder) or {}).get("code", {}).get("version"))
-    if names is None:
+def replanned(manifest: Mapping[str, Any]) -> Study | None:
+    """Plan the study of ``manifest`` with the keys of its release. Returns None if that would run a user's code."""
+    names = RUN_NAMES.get(manifest.get("code", {}).get("version"))
+    if names is None or _names_code(manifest["scenario"]):
         return None
-    path = folder / "scenario.toml"
     try:
-        scenario, _ = upgrade_scenario(load_toml(path, "a scenario"), path)
-        scenario.pop("defaults", None)  # only the options that the user set were hashed
-        if _names_code(scenario):
-            return None
-        study = prepare_study(scenario)
-    except ConfigError:  # the scenario or an input file is gone
+        study = prepare_study(names.scenario(manifest))
+    except ConfigError:  # an input file is gone
         return None
 
     load = cache(load_topology)
