@@ -47,7 +47,7 @@ def with_one_tab_per_cell(lines: Iterable[str], sample: Sequence[str], file: str
 def _unclear(file: str) -> ConfigError:
     return ConfigError(
         f"{file}: several tabs in a row may line up the cells or stand for empty ones: "
-        "put one tab between cells, and write - in each empty cell"
+        "put one tab between cells and - in each empty one, or if each tab starts a cell, set the delimiter to tab"
     )
 
 

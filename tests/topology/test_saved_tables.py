@@ -81,6 +81,11 @@ def test_a_header_with_another_separator(load, header, rows):
     assert load(text).rtt_ms == RTT_MS
 
 
+def test_a_header_that_may_be_a_caption_is_refused_with_its_line(load):
+    with pytest.raises(ConfigError, match="line 1 has one cell and the next 4"):
+        load("Von Nach Min Avg\nelm\tfir\t29\t30\nelm\toak\t49\t50\nfir\toak\t69\t70\n")
+
+
 def test_a_row_with_another_separator(load):
     assert load("from\tto\trtt_ms\nelm\tfir\t30\nelm\toak\t50\nfir oak 70\nMeasured May 2026\n").rtt_ms == RTT_MS
 
