@@ -32,7 +32,7 @@ _HELP: Final = {
     "duration": "Set the wall-clock time of each run, including the warm-up.  [default: 16; 20 with --fault]",
     "warmup": "Exclude this much time at the start from the measurements.  [default: 1]",
     "seeds": "Set the number of runs per protocol and fault, or list their seeds.  [default: 1]",
-    "clients": "Run this many closed-loop clients per site.  [default: 1; 4 with --fault]",
+    "clients": "Run this many closed-loop clients per site.  [default: 1; with --fault, an open loop]",
     "jobs": "Run this many clusters at the same time.  [default: 1]",
     "profile": "Use this hardware profile in the simulation, such as the file that --calibrate writes.",
     "faults": "Inject this crash, pause or partition (repeatable). Each fault is measured in separate trials.",
