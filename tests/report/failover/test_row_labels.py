@@ -69,7 +69,7 @@ def test_each_row_counts_the_sites_of_its_label(spec, tmp_path):
     rows = [row for row in overview_rows(compared_trials(run, fault), run.surviving_sites(fault), SHARES) if row[1]]
     assert fault_table(run, fault).rows == [[label, text(values["raft-etcd"])] for _, label, values, text in rows]
 
-    sums = ("outages_p50", "total_downtime_p50_ms", "down_share_p50")  # of the main group; test_repeated_outages.py
+    sums = ("outages_p50", "total_downtime_p50_ms", "down_share_p50")  # see test_repeated_outages.py
     rows = [row for row in rows if row[0] not in sums]
     groups = []
     for key, label, values, _ in rows[:-2]:  # the last two count leaders and trials
