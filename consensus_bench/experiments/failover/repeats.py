@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
@@ -14,6 +14,7 @@ from consensus_bench.experiments.failover.downtime import (
     longest_gap,
     stalled_waits,
 )
+from consensus_bench.experiments.metrics.availability import ending_ns
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, Window, column, due_within, latencies_ns
 from consensus_bench.experiments.metrics.outage import DELAYED_NS
 
@@ -87,6 +88,21 @@ def _holds_up_requests(table: Table, gap: range, ordinary_ns: int) -> bool:
     return overdue >= (1 if len(gap) >= DELAYED_NS else _OVERDUE)
 
 
+def delayed_periods(table: Table, after_fault: Window) -> Periods:
+    """Return when some operation was waiting for over a second. That shows the outages of some of several groups."""
+    due_ns = column(table, "due_ns")
+    end_ns = ending_ns(table).clip(max=after_fault.end_ns)
+    is_delayed = (end_ns - due_ns > DELAYED_NS) & (end_ns > after_fault.start_ns)
+
+    found: list[tuple[int, int]] = []
+    for start, end in sorted(zip(due_ns[is_delayed].tolist(), end_ns[is_delayed].tolist(), strict=True)):
+        if found and start <= found[-1][1]:
+            found[-1] = (found[-1][0], max(end, found[-1][1]))
+        else:
+            found.append((start, end))
+    return found
+
+
 def repeat(periods: Periods, end_ns: int) -> bool:
     """Whether outages repeat. Two do, unless the calm until ``end_ns`` lasts for twice their distance."""
     if len(periods) != 2:
@@ -100,9 +116,9 @@ def time_down_ns(periods: Periods, during: range) -> int:
     return sum(len(range(max(start, during.start), min(end, during.stop))) for start, end in periods)
 
 
-def ranked_sites(periods: Mapping[str, Periods], fault_sites: Collection[str]) -> list[str]:
+def ranked_sites(sites: Collection[str], fault_sites: Collection[str]) -> list[str]:
     """Return the sites that stand for a trial: those whose replica had no fault, or else all."""
-    return [site for site in periods if site not in fault_sites] or [*periods]
+    return [site for site in sites if site not in fault_sites] or [*sites]
 
 
 def terms(elections: Sequence[tuple[int, int]], outages: Periods, end_ns: int) -> list[Term]:

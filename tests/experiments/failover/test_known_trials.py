@@ -350,3 +350,13 @@ def test_an_outage_that_the_gaps_hide_is_given_as_the_longest_wait(wait_ms, elec
     assert impact.outages["B"].unavailable_ms == 100
     assert columns(trial, impact, "other_sites_ms") == [[None, expected, 0, expected]]
     assert columns(trial, impact, "total_downtime_ms") == [[0, expected, 0, expected]]
+
+
+@pytest.mark.parametrize(
+    ("due_ms", "state"), [([3000, 3500, 4000], "recovered"), ([3000, 3500, 6000, 9000], "unstable")]
+)
+def test_the_outages_of_some_groups_repeat_if_their_waits_do(due_ms, state):
+    waiting = joined(site(1), operations(due_ms, [ms + 1200 for ms in due_ms], site=1))
+    elections = [(0, 0, 0), (4100, 0, 1), (7100, 0, 2)]
+    trial, impact = measured(site(0), waiting, site(2), group_elections=elections, protocols=["raft+groups"])
+    assert columns(trial, impact, "end_state", "outages") == [[state] * 4, [None] * 4]

@@ -1,5 +1,6 @@
 """A cluster that keeps going down is ranked by its time down, and passes no limit on one outage."""
 
+import json
 import shutil
 
 import numpy as np
@@ -110,3 +111,22 @@ def test_a_study_ranks_by_the_same_share(deposed, tmp_path):
     given = {"kind": "failover", "faults": [DEAF], "duration": 30, "vary": {"size": [16]}}
     [answer] = consensus_bench.study(**CLUSTER, **given, out=tmp_path).winners
     assert answer["values"]["down_share"] == pytest.approx(deposed.winners[0]["values"]["down_share"])
+
+
+@pytest.mark.slow
+def test_groups_that_keep_going_down_pass_no_limit_on_their_longest_wait(tmp_path):
+    given = CLUSTER | {"protocols": ["raft+groups"], "groups": 2, "limit": ["longest_wait_ms=20000"]}
+    [verdict] = consensus_bench.failover(**given, faults=[DEAF], out=tmp_path).limits
+    assert verdict.verdict == "exceeded" and verdict.value < 20_000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("fault", "short"), [("crash-leader", set()), ("disk-stall-leader", {"downtime_ms"})])
+def test_diff_leaves_out_what_an_older_folder_measured_otherwise(fault, short, tmp_path):
+    given = {"protocols": ["raft"], "runs": 1, "jobs": 1, "faults": [fault]}
+    new = consensus_bench.failover(**given, out=tmp_path / "new").folder
+    old = shutil.copytree(new, tmp_path / "old")
+    manifest = json.loads((old / "manifest.json").read_bytes())
+    manifest["definitions"] = {"leader_changes": "without re-elections", "short_outages": "by gaps"}
+    (old / "manifest.json").write_text(json.dumps(manifest), encoding="utf-8")
+    assert {*consensus_bench.diff(old, new).redefined} - {"other_sites_ms"} == {"leader_changes", *short}
