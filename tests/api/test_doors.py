@@ -17,7 +17,7 @@ import consensus_bench
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.cli import group
 from consensus_bench.experiments.comparison import run as comparison
-from consensus_bench.experiments.config.chosen import has_default_clients, with_chosen
+from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario, scenario_toml
@@ -103,7 +103,7 @@ DELIBERATE = {  # by way in and command: the settings that may differ, and why
         "a Scenario is a comparison, whose lengths, seeds and timeouts failover takes"),
     ("object", "throughput"): ({"seeds", "workload.think_ms"}, "a Scenario is a comparison, which has three seeds"),
 }  # fmt: skip
-SWEEPS = {"load_rates", "conflict_levels", "conflict_duration", "light_load"}
+SWEEPS = {"load_rates", "conflict_levels", "conflict_duration"}
 
 
 def idle(world):
@@ -156,7 +156,6 @@ def runs_of(scenario):
     data = scenario.identity() | {"name": None, "kind": scenario.command}
     data |= {f"workload.{key}": value for key, value in data.pop("workload").items()}
     data["profile"] = msgspec.structs.replace(find_profile(scenario.profile), name="")
-    data["light_load"] = scenario.command == "compare" and has_default_clients(scenario)
     return data
 
 
@@ -307,14 +306,14 @@ def test_only_what_a_comparison_refuses_makes_a_file_a_failover(settings, kind, 
 
 
 @pytest.mark.parametrize(("given", "is_default"), [({}, True), ({"clients": 10}, False)])
-def test_a_loaded_run_remembers_who_chose_its_clients(given, is_default, tmp_path):
+def test_a_loaded_run_remembers_who_chose_its_load(given, is_default, tmp_path):
     question = Question("compare", ZONES, {"size": "64KB", **given}, tmp_path)
-    assert has_default_clients(question.call(load_scenario(question.saved(question.by_flags)))) == is_default
+    assert ("rate" in question.call(load_scenario(question.saved(question.by_flags))).chosen) == is_default
 
 
 def study_of(file, settings):
     options = read_scenario(file).settings(StudyOptions, settings)
-    return prepare_study(options.data, options=options)
+    return prepare_study(options.data, limits=options.limits)
 
 
 @pytest.mark.parametrize(

@@ -154,8 +154,8 @@ def test_the_help_shows_failover_defaults_and_no_sweeps(capsys: pytest.CaptureFi
     for name in ("failover", "compare"):
         group.main([name, "--help"], standalone_mode=False)
         helps[name] = " ".join(capsys.readouterr().out.split())
-    assert "in flight. [default: 4]" in helps["failover"] and "sweep" not in helps["failover"]
-    assert "in flight. [default: 10]" in helps["compare"] and "--sweep-warmup" in helps["compare"]
+    assert "another replica after this time. [default: 3000]" in helps["failover"] and "sweep" not in helps["failover"]
+    assert "after this time. [default: 10000, or" in helps["compare"] and "--sweep-warmup" in helps["compare"]
 
 
 @pytest.mark.slow

@@ -53,7 +53,8 @@ def stated_default(flag, kind):
     first, *others = re.search(
         rf"^  {flag} .*?\[default: (.*?)\]", help_of("study", "--help"), re.MULTILINE | re.DOTALL
     )[1].split("; ")
-    return dict(each.split(": ") for each in others).get(kind, first)
+    stated = dict(each.split(": ") for each in others).get(kind, first)
+    return stated.removeprefix("up to ").partition(", or ")[0]
 
 
 def planned_work(kind, **settings):
@@ -76,7 +77,7 @@ def test_a_study_has_the_load_and_lengths_that_its_help_promises(kind):
         "--duration": scenario.duration,
         "--warmup": scenario.warmup,
         "--precision": scenario.precision,
-        "--clients": scenario.workload.clients,
+        "--rate": scenario.workload.rate,
         "--client-timeout": scenario.client_timeout_ms,
     }
     assert {flag: stated_default(flag, kind) for flag in values} == {flag: as_text(values[flag]) for flag in values}

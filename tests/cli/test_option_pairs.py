@@ -29,7 +29,6 @@ CHEAP = {
     "experiments.runs.runner.cores": lambda: 1,
     "experiments.metrics.intervals.MIN_RUNS": 2,
     "experiments.placement.simulate.TRIALS": 1,
-    "experiments.placement.simulate.CLIENTS": 1,
     "experiments.placement.simulate.CRASHES": 2,
     "experiments.placement.system_downtime._TRIALS": 1,
     "experiments.placement.failure_trials._ELECTION_TRIALS": 1,

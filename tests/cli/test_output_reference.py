@@ -126,7 +126,7 @@ def test_written_files_and_columns_are_documented(command, tmp_path, monkeypatch
     if command == "study":
         added = {"clients", "tolerated_failures", "leader_changes", "below_lower_bound"}
         added |= {name for name in documented("compare", "costs.csv") if name.endswith("_per_commit")}
-        added |= {"fast_share", "commits", "light_clients", "busiest_site", "busiest_resource", "utilisation"}
+        added |= {"fast_share", "commits", "offered_ops", "busiest_site", "busiest_resource", "utilisation"}
         added |= {"cpu", "network_card", "disk", "lag_commands", "falls_behind", "groups_led", "groups_hosted"}
         for keys in ("private", "contended"):
             added |= {f"{keys}_{name}" for name in ("count", "p50_ms", "p90_ms", "p99_ms")}

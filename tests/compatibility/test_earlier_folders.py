@@ -9,7 +9,6 @@ import pandas as pd
 import pytest
 from blank_figures import skip_reports
 from checking_helpers import slow_except
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
 
 import consensus_bench

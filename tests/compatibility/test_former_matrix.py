@@ -3,7 +3,6 @@
 import tomllib
 
 import pytest
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario
 from released import unpack
 
 from consensus_bench.api.scenarios import read_scenario

@@ -34,7 +34,7 @@ UNUSUAL = {
 LENGTH = {"duration_s", "warmup_s"}
 CHANGED = {
     "load": {"workload.rate", *LENGTH},
-    "conflict": {"workload.conflict", "workload.rate", *LENGTH},
+    "conflict": {"workload.conflict", *LENGTH},
     "hot_key": {"workload.conflict", "duration_s"},
     "heavy_load": {"workload.rate", *LENGTH},
     "best_reads": {"options.reads", "duration_s"},
@@ -79,7 +79,7 @@ def test_a_sweep_keeps_the_scenario(purpose):
     assert differences(setup, [run for run in plan(setup) if run.purpose == purpose]) == CHANGED[purpose]
 
 
-@pytest.mark.parametrize(("clients", "count"), [("Virginia=3,Sydney", 3), (None, 4)])
+@pytest.mark.parametrize(("clients", "count"), [("Virginia=3,Sydney", 4), (None, 4)])
 def test_the_scorecards_other_workloads_keep_the_scenario(clients, count):
     setup = setup_of(client_sites=clients)
     rows = {}

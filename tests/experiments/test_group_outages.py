@@ -92,7 +92,7 @@ def test_one_group_has_the_downtime_of_the_plain_protocol(settle):
 @pytest.mark.parametrize(("groups", "probes"), [(1, 75), (25, 75), (75, 25), (5000, 9)])
 def test_the_scorecard_probes_groups_as_often_as_their_cost_allows(groups, probes):
     runs = crash_runs(prepare(make_scenario({"protocols": ["raft+groups"], "groups": groups})))
-    assert sum(run.settings.workload.rate > 0 for run in runs) == probes
+    assert sum(not run.key.startswith("crash-") for run in runs) == probes
 
 
 def test_slowed_machines_keep_the_heartbeats_share_of_the_load():

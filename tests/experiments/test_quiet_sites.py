@@ -3,7 +3,6 @@
 import json
 import math
 import re
-from functools import partial
 
 import pandas as pd
 import pytest
@@ -14,17 +13,13 @@ import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.chosen import with_chosen
-from consensus_bench.experiments.config.resolve import prepare, site_rates
+from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 from consensus_bench.experiments.metrics.weighted import mean_by_share
-from consensus_bench.experiments.runs.checkpoints import Checkpoints, Claim
 from consensus_bench.experiments.runs.manifest import manifest_settings
-from consensus_bench.experiments.runs.pool import WorkerDied
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.runs.tables import SUMMARY, mean_over_sites_ms, summary_rows
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.study import run as study_run
-from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.caveats import unmeasured_sites
@@ -42,8 +37,8 @@ def sized(**given):
 
 
 def quietest_per_run(scenario):
-    rates, _ = site_rates(scenario)
-    return min(rates) * (scenario.duration - scenario.warmup)
+    loads = prepare(scenario).geography.loads
+    return scenario.workload.rate * min(loads) / len(loads) * (scenario.duration - scenario.warmup)
 
 
 @pytest.mark.parametrize(
@@ -74,8 +69,8 @@ def test_larger_shares_need_no_setting():
 
 @pytest.mark.parametrize(
     ("saved", "limits", "expected"),
-    [(None, (), 3000 * TENTH), (2.0, (), 2), (47.0, (), 47), (2.0, ["p99_ms=400"], 47)],
-    ids=["release 0.14.0", "few", "for a limit", "new limit"],
+    [(None, (), 2), (2.0, (), 2), (47.0, (), 47), (2.0, ["p99_ms=400"], 47)],
+    ids=["none", "few", "for a limit", "new limit"],
 )
 def test_a_saved_scenario_keeps_its_loads(tmp_path, saved, limits, expected):
     data = with_chosen(sized(**TINY))
@@ -87,91 +82,8 @@ def test_a_saved_scenario_keeps_its_loads(tmp_path, saved, limits, expected):
     assert quietest_per_run(read_scenario(file).settings(Scenario, {"limits": limits})) == approx(expected, rel=0.07)
 
 
-@pytest.mark.parametrize(("saved", "expected"), [({}, 2), ({"defaults": {"raft": {"pre_vote": True}}}, None)])
-def test_a_study_chooses_the_samples_unless_it_was_saved_without(saved, expected):
-    data = Scenario.stored(TINY) | {"version": 13, "vary": {"size": [16]}} | saved
-    options = Source(data).settings(StudyOptions, {})
-    assert prepare_study(options.data, options=options).data.get("least_samples") == expected
-
-
-@pytest.mark.parametrize(("changes", "expected"), [({"size": 64}, None), ({"client_sites": "Dublin=9999,Oregon"}, 2)])
-def test_a_scenario_saved_without_samples_gets_them_only_with_other_shares(changes, expected):
-    saved = Scenario.stored(TINY) | {"defaults": {"raft": {"pre_vote": True}}}
-    assert Source(saved).settings(Scenario, changes).least_samples == expected
-
-
-@pytest.mark.slow
-@pytest.mark.xslow
-@pytest.mark.parametrize("error", [KeyboardInterrupt, WorkerDied])
-def test_an_unfinished_replacement_keeps_the_finished_study(tmp_path, monkeypatch, error):
-    def finish_one(runs, *others, run_locally=study_run._run_locally):
-        run_locally(runs[:1], *others)
-        if error is KeyboardInterrupt:
-            raise error
-        return runs[1:]
-
-    given = TINY | {"duration": 3, "runs": 2, "out": tmp_path, "jobs": 1}
-    finished = consensus_bench.study({"size": [16]}, **given).results
-
-    with monkeypatch.context() as patch, pytest.raises(error):
-        patch.setattr(study_run, "_run_locally", finish_one)
-        consensus_bench.study({"size": [16]}, **given, limits=["p90_ms=400"])
-    assert consensus_bench.load(tmp_path).equals(finished)
-    assert consensus_bench.study({"size": [16]}, **given).reused
-
-
-@pytest.mark.slow
-def test_a_study_replaces_only_its_own_runs_for_a_new_limit(tmp_path):
-    given = TINY | {"duration": 3, "runs": 1, "out": tmp_path, "jobs": 1}
-    consensus_bench.study({"size": [16]}, **given)
-    [first] = tmp_path.glob("runs/*.msgpack")
-
-    with pytest.raises(consensus_bench.ConfigError, match="other settings"):
-        consensus_bench.study({"size": [32]}, **given, limits=["p90_ms=400"])
-    consensus_bench.study({"size": [16]}, **given, limits=["p90_ms=400"], shard="1/2")
-    assert [*tmp_path.glob("runs/*.msgpack")] == [first]
-
-    assert consensus_bench.study({"size": [16, 32]}, **given, limits=["p90_ms=400"]).exit_status == 0
-    runs = {*tmp_path.glob("runs/*.msgpack")}
-    assert len(runs) == 2 and first not in runs
-
-    consensus_bench.study({"size": [16, 32]}, **given)
-    assert {*tmp_path.glob("runs/*.msgpack")} == runs
-
-
-@pytest.mark.slow
-@pytest.mark.xslow
-def test_a_replacement_keeps_the_precision_also_if_interrupted(tmp_path, monkeypatch, caplog):
-    def stop_among_further_seeds(runs, *others, run_locally=study_run._run_locally):
-        if max(run.work.seed for run in runs) > 5:
-            raise KeyboardInterrupt
-        return run_locally(runs, *others)
-
-    given = TINY | {"rate": 200, "duration": 3, "precision": 20, "out": tmp_path, "jobs": 1}
-    study = partial(consensus_bench.study, {"size": [16]}, **given)
-    finished = study().results
-    former_runs = {*tmp_path.glob("runs/*.msgpack")}
-    assert len(former_runs) == 10
-
-    with monkeypatch.context() as patch, pytest.raises(KeyboardInterrupt):
-        patch.setattr(study_run, "_run_locally", stop_among_further_seeds)
-        study(limits=["p50_ms=900"])
-    assert consensus_bench.load(tmp_path).equals(finished)
-    assert {*tmp_path.glob("runs/*.msgpack")} == former_runs
-
-    assert study(limits=["p50_ms=900"]).results["seed"].nunique() == 10
-    assert former_runs.isdisjoint(tmp_path.glob("runs/*.msgpack"))
-    assert "replaced" in caplog.text
-    assert study(limits=["p50_ms=900"]).reused
-
-
-@pytest.mark.slow
-def test_a_comparison_says_when_a_limit_replaces_its_runs(tmp_path, caplog):
-    given = TINY | {"duration": 2, "runs": 1, "no_sweeps": True, "out": tmp_path, "jobs": 1}
-    for limits, is_replaced in (((), False), (["p50_ms=900"], True), (["p50_ms=800"], False)):
-        caplog.clear()
-        consensus_bench.compare(**given, limits=limits)
-        assert ("replaced" in caplog.text) == is_replaced
+def test_a_study_chooses_the_samples():
+    assert prepare_study(Scenario.stored(TINY) | {"vary": {"size": [16]}}).data["least_samples"] == 2
 
 
 @pytest.mark.parametrize(
@@ -202,41 +114,10 @@ def stored(folder, scenario, version="0.15.0"):
     return folder
 
 
-@pytest.mark.parametrize("given", [UNEVEN, UNEVEN | {"duration": 4}], ids=["duration", "seeds"])
-@pytest.mark.parametrize(("first", "second"), [("p99_ms=400", "p90_ms=400"), ("p99_ms=400", ()), ((), "p99_ms=400")])
-def test_a_finished_folder_serves_other_limits(tmp_path, given, first, second):
-    given = given | ({} if "duration" in given else {"runs": 1})
-    finished = sized(**given, limits=first)
-    assert sized(**given, limits=second).identity() != finished.identity()
-    assert sized(**given, limits=second, out=stored(tmp_path, finished)).identity() == finished.identity()
-
-
-@pytest.mark.parametrize(("first", "second"), [("p99_ms=400", "p90_ms=400"), ("p99_ms=400", ()), ((), "p99_ms=400")])
-def test_a_finished_folder_gains_samples_but_loses_none(tmp_path, first, second):
-    folder = stored(tmp_path, sized(**TINY, limits=first))
-    assert sized(**TINY, limits=second, out=folder).least_samples == 47
-
-
-def test_a_folder_with_an_edited_scenario_keeps_its_samples(tmp_path):
-    folder = stored(tmp_path, sized(**TINY))
-    (folder / "scenario.toml").write_text("# a note\n")
-    assert sized(**TINY, limits="p99_ms=400", out=folder).least_samples == 2
-
-
-def test_checkpoints_with_other_samples_are_not_resumed(tmp_path):
-    with Checkpoints(tmp_path, {"least_samples": 2}, "code", Claim) as parts:
-        parts.save("run", Claim({}, "", ""))
-    for samples, is_kept in ((2, True), (47, False)):
-        with Checkpoints(tmp_path, {"least_samples": samples}, "code", Claim) as parts:
-            assert (parts.result("run") is not None) == is_kept
-
-
-@pytest.mark.slow
-@pytest.mark.xslow
-def test_a_finished_study_serves_other_limits(tmp_path):
-    given = UNEVEN | {"runs": 1, "vary": {"size": [16]}, "out": tmp_path, "jobs": 1}
-    for limit, verdict in (("p99_ms=400", "passed"), ("p90_ms=400", "passed"), ("p999_ms=400", "inconclusive")):
-        assert [each.verdict for each in consensus_bench.study(**given, limits=[limit]).limits] == [verdict]
+@pytest.mark.parametrize("given", [TINY, UNEVEN, UNEVEN | {"duration": 4}], ids=["samples", "duration", "seeds"])
+def test_no_setting_depends_on_what_the_folder_held(tmp_path, given):
+    limited = sized(**given, limits="p999_ms=400")
+    assert sized(**given, out=stored(tmp_path, limited)).identity() == sized(**given).identity() != limited.identity()
 
 
 @pytest.mark.parametrize(("changes", "differs"), [({}, False), ({"rate": 50}, True), ({"load_rates": [50]}, True)])

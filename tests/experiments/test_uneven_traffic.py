@@ -196,10 +196,8 @@ def test_the_quietest_site_gets_the_operations_for_a_limit(given: dict[str, Any]
         assert scenario.duration == given.get("duration", Scenario().duration)
 
 
-@pytest.mark.parametrize("given", [{"rate": 40}, {"rate": 0}, {"client_sites": THREE["sites"], "rate": 70}])
-def test_a_limit_lengthens_only_what_the_shares_have_thinned(given: dict[str, Any]) -> None:
-    limited = sized(limits=["p999_ms=400"], **given)
-    assert (limited.duration, limited.seeds) == (sized(**given).duration, Scenario().seeds)
+def test_a_limit_that_has_its_samples_changes_no_length() -> None:
+    assert sized(limits=["p99_ms=400"], rate=400).identity() == sized(rate=400).identity()
 
 
 @pytest.mark.slow
@@ -243,8 +241,8 @@ def test_an_impossible_percentage_is_refused(point: dict[str, Any]) -> None:
     ("changes", "expected"),
     [
         ({"rate": 100}, {"70 %"}),
-        ({}, {"70 %", "--rate"}),
-        ({"load_rates": []}, {"--rate"}),
+        ({}, {"70 %", "--clients"}),
+        ({"load_rates": []}, {"--clients"}),
         ({"version": 12}, {"equal"}),
     ],
 )
@@ -252,7 +250,7 @@ def test_the_setup_says_which_loads_follow_the_shares(changes: dict[str, Any], e
     setup = prepare(make_scenario(UNEVEN | changes))
     recorded = manifest_settings(setup) | {"kind": "compare", "scenario": setup.scenario.identity()}
     text = " ".join(run_lines(Manifest.of(json.loads(json.dumps(recorded)))))
-    assert {words for words in ("70 %", "--rate", "equal") if words in text} == expected
+    assert {words for words in ("70 %", "--clients", "equal") if words in text} == expected
 
 
 @pytest.mark.slow

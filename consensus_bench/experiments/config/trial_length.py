@@ -12,7 +12,7 @@ import msgspec
 from consensus_bench.contract import ConfigError, Options
 from consensus_bench.contract.registry import find_protocol, parse_options, parsed, split_entry
 from consensus_bench.experiments.config.site_timeouts import BY_REPLICA, by_site
-from consensus_bench.simulation.faults.kinds import Fault, InstantaneousFault
+from consensus_bench.simulation.faults.kinds import Fault, InstantaneousFault, Swizzle
 
 USUAL_ELECTION_MS: Final = Options().election_timeout_ms[1]
 DISABLED_MS: Final = 600_000
@@ -42,6 +42,14 @@ def ends_after_retry_s(faults: Iterable[Fault], client_ms: float, duration_s: fl
             lasts_ms = fault.time_ns("duration") / 1e6 or math.inf
             if start_s < duration_s and lasts_ms >= client_ms and not isinstance(fault, InstantaneousFault):
                 yield float(math.ceil(start_s + client_ms / 1000) + _AFTER_RETRY_S)
+
+
+def lasts(fault: Fault, duration_s: float) -> bool:
+    """Whether ``fault`` lasts, or keeps repeating, until a run of ``duration_s`` is over."""
+    if fault.every:
+        return not fault.times
+    end_s = sum(fault.time_ns(name) for name in ("at", "after", "duration")) / 1e9
+    return not isinstance(fault, Swizzle) and (not fault.duration or end_s >= duration_s)
 
 
 def first_election_s(protocols: Iterable[str], options: Mapping[str, Mapping[str, Any]]) -> float:

@@ -17,9 +17,9 @@ from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.roles import combined, why_missing
-from consensus_bench.experiments.config.run_lengths import lasts
 from consensus_bench.experiments.config.run_list import Run, conflict_levels, load_levels
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.trial_length import lasts
 from consensus_bench.experiments.metrics.plausibility import jitter_cv
 from consensus_bench.experiments.runs.etcd_database import warn_of_database
 from consensus_bench.experiments.runs.measure import Result, window_of

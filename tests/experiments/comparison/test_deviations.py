@@ -89,9 +89,9 @@ REPORTED = {
     "route, direct": ({"route": "direct"}, {"route": {"batched", "tuned"}}),
     "batch size": (options(batch_size=20), {"options.batch_size": {"unbatched", "thrifty"}}),
     "thrifty": (options(thrifty=False), {"options.thrifty": {"thrifty", "tuned"}}),
-    "workload.rate": (workload(rate=50), {"load": {CRASHED, "conflict", "published"}}),
+    "workload.rate": (workload(rate=500), {"load": {CRASHED}}),
     "workload.think_ms": (workload(think_ms=5), {"load": {CRASHED}}),
-    "workload.size": (workload(size=4096), {"workload.size": {CRASHED, HOT}}),
+    "workload.size": (workload(size=4096), {"workload.size": {HOT}}),
     "local reads": (
         workload(reads=0.5, think_ms=0) | options(reads="local"),
         {"workload.reads": {CRASHED}},

@@ -25,24 +25,21 @@ def setup_with(**settings):
         ({"workload": {"conflict": 0}}, 0),
         ({"workload": {"conflict": 5}}, 2000),  # 4,000 ops/s would put 43 on the hot key in a round trip of 216 ms
         ({"workload": {"conflict": 10}}, 1000),
-        ({"workload": {"conflict": 25}}, 0),
+        ({"workload": {"conflict": 25, "rate": 400}}, 800),
         ({"workload": {"reads": 1.0}}, 0),
-        ({"workload": {"preset": "zipf"}}, 0),
-        ({"workload": {"size": 10_000}}, 0),
+        ({"workload": {"preset": "zipf"}}, 4000),
+        ({"workload": {"preset": "ycsb-a"}}, 4000),
         ({"profile": {"receive_us": 13.0, "send_us": 13.0}}, 2000),  # a leader sustains 7,300 ops/s
-        ({"sites": ["us-east-1:3"], "workload": {"rate": 200}}, 0),
-        ({"protocols": ["raft", "multi-paxos"]}, 0),
+        ({"profile": {"base": "zero", "execute_us": 2500}, "workload": {"rate": 100}}, 200),  # of 400 ops/s
+        ({"profile": {"base": "zero", "execute_us": 2500}, "workload": {"rate": 130}}, 0),
+        ({"sites": ["us-east-1:3"], "workload": {"rate": 200}}, 4000),
+        ({"protocols": ["raft", "multi-paxos"]}, 4000),
         ({"leader": "none"}, 0),
-        ({"options": {"raft": {"window": 256}}}, 2000),  # 3,800 ops/s with a quorum 66 ms away
-        ({"options": {"raft": {"window": 100}}}, 0),
-        ({"options": {"raft": {"window": 256}}, "leader": "Singapore"}, 0),  # its quorum is 163 ms away
-        ({"options": {"raft": {"window": 200}}, "sites": ["Virginia", "Ohio", "Oregon"]}, 4000),  # it sustains 13,000
-        ({"options": {"*": {"window": 2000}}}, 4000),
-        ({"protocols": ["raft-hashicorp", "epaxos"]}, 0),
-        ({"protocols": ["raft-etcd", "epaxos"]}, 4000),
+        ({"options": {"raft": {"window": 100}}}, 4000),
+        ({"protocols": ["raft-hashicorp", "epaxos"]}, 4000),
     ],
 )
-def test_the_rate_exceeds_the_given_one_and_saturates_nothing(settings, rate):
+def test_the_rate_exceeds_the_given_one_and_saturates_no_plain_leader(settings, rate):
     assert heavy_rate(setup_with(**settings)) == rate
 
 

@@ -134,7 +134,7 @@ def test_a_study_does_not_reuse_a_trial_under_another_fault_name():
 
 def test_a_default_nemesis_is_saved_with_its_kinds_and_not_mistaken_for_a_fault_free_run(tmp_path):
     folder = run_prepared(prepare(small(out=str(tmp_path / "calm")))).folder
-    with pytest.raises(ConfigError, match="differs in nemesis"):
+    with pytest.raises(ConfigError, match=r"differs in .*nemesis"):
         run_prepared(prepare(small(out=str(folder), nemesis="safe")))
     for scenario in (small(nemesis="safe"), Scenario(nemesis=Nemesis())):
         assert tomllib.loads(scenario_toml(scenario.identity()))["nemesis"] == {"kinds": list(SAFE)}

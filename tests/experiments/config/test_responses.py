@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from consensus_bench.experiments.upgrades.scenarios import recorded_scenario, without_version
 
-from consensus_bench.contract import ConfigError
 from consensus_bench.contract.control import Snapshot
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import prepare
@@ -50,15 +48,11 @@ def test_the_default_scenario_has_the_default_workload():
     assert Scenario().workload == make_scenario({}).workload
 
 
-
-
 @pytest.mark.parametrize(("given", "preset"), [({}, "ycsb-b"), ({"swaps": 0}, "zipf")])
 def test_another_preset_keeps_only_the_swaps_that_the_user_chose(given, preset):
     saved = make_scenario({"workload": given}).identity()
     changed = merged(saved, {"workload": {"preset": preset}})
     assert make_scenario(changed).workload.issued_swaps == 0
-
-
 
 
 @pytest.mark.parametrize("preset", ["ycsb-a", "ycsb-b", "ycsb-f"])
@@ -80,8 +74,6 @@ def test_the_command_line_repeats_the_responses():
     assert "checker_swaps=true" in command_line(
         make_scenario({"workload": {"preset": "ycsb-a", "checker_swaps": True}})
     )
-
-
 
 
 def finished(protocol, **workload):

@@ -1,6 +1,7 @@
-"""Default lengths follow the round trips. Here a round takes 5 ms: 3 ms between zones, and two fsyncs of 1 ms."""
+"""Default lengths follow the samples and, in a closed loop, the round trips.
 
-import json
+Here a round takes 5 ms: 3 ms between zones, and two fsyncs of 1 ms."""
+
 import shlex
 
 import pytest
@@ -16,14 +17,13 @@ from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan, rate_of
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.elections.settings import Elections
 from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.live.scenario import prepare_live
 
 DISK = {"base": "zero", "fsync_ms": 1}
-ZONES = {"sites": ["Virginia:3"], "zone_rtt": 3, "profile": DISK}
+ZONES = {"sites": ["Virginia:3"], "zone_rtt": 3, "profile": DISK, "clients": 10}
 FULL = (16, 1, 16)
 
 
@@ -38,33 +38,33 @@ def lengths(scenario):
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [
-        ({}, (2.5, 0.5, 1.3)),
-        ({"clients": 500}, (2.5, 0.5, 1.3)),
-        ({"clients": 5}, (4.5, 0.5, 2.1)),
-        ({"zone_rtt": 0.1}, (2, 0.5, 1.1)),
-        ({"zone_rtt": 23}, (11, 1, 4.5)),
-        ({"options": {"raft": {"batch_size": 10, "batch_ms": 5}}}, (4.5, 0.5, 2.1)),
-        ({"workload": {"think_ms": 5}}, (4.5, 0.5, 2.1)),
-        ({"profile": DISK | {"execute_us": 1000}}, (13, 1, 5.3)),  # 30 clients queue for 30 ms
-        ({"warmup": 3, "conflict_duration": 9}, (5, 3, 9)),
-        ({"conflict_levels": [5]}, (2.5, 0.5, 2.5)),
-        ({"no_sweeps": True}, (2.5, 0.5, 16)),
-        ({"rate": 100}, (16, 1, 1.3)),
-        ({"faults": ["crash:leader@10"]}, (25, 1, 1.3)),
-        ({"nemesis": "safe"}, (16, 1, 1.3)),
-        ({"processes": ["own.py:process"]}, (16, 1, 1.3)),
+        ({}, (2, 0.5, 1.1)),
+        ({"clients": 500}, (2, 0.5, 1.1)),
+        ({"clients": 1}, (3.4, 0.5, 1.7)),  # 367 operations of 8 ms
+        ({"zone_rtt": 23}, (3.5, 1, 1.5)),
+        ({"options": {"raft": {"batch_size": 10, "batch_ms": 13}}}, (2.3, 0.5, 1.2)),
+        ({"workload": {"think_ms": 13}}, (2.3, 0.5, 1.2)),
+        ({"profile": DISK | {"execute_us": 1000}}, (4, 1, 1.7)),  # 30 clients queue for 30 ms
+        ({"warmup": 3, "conflict_duration": 9}, (4.5, 3, 9)),
+        ({"conflict_levels": [5]}, (2, 0.5, 2)),
+        ({"no_sweeps": True}, (2, 0.5, 16)),
+        ({"rate": 100}, FULL),
+        ({"faults": ["crash:leader@10"]}, (18, 1, 16)),
+        ({"nemesis": "safe"}, FULL),
+        ({"processes": ["own.py:process"]}, FULL),
         ({"duration": 16}, FULL),
         ({"leader": "none"}, (16, 3, 16)),
         ({"profile": {"fsync_percentiles_ms": {"p50": 1, "p99": 2, "max": 2000}}}, FULL),
         ({"options": {"raft": {"snapshot_every": 50_000}}}, FULL),
         ({"client_sites": ["Singapore"]}, FULL),
-        ({"read_percent": 90}, (5.5, 0.5, 1.3)),  # 30 clients need 333 operations each, of up to 3 rounds
-        ({"read_percent": 10}, (5.5, 0.5, 1.3)),
-        ({"read_percent": 90, "runs": 1}, (16, 1, 1.3)),
-        ({"read_percent": 100}, (2.5, 0.5, 1.3)),
+        ({"read_percent": 98}, (4.6, 0.5, 2.1)),  # 90 writes/s
+        ({"read_percent": 2}, (4.6, 0.5, 2.1)),
+        ({"read_percent": 99.9}, (7.9, 0.5, 3.5)),  # 100,000 operations at 4,500 ops/s
+        ({"read_percent": 100}, (2, 0.5, 1.1)),
+        ({"limits": ["p999_ms=50"], "clients": 1, "runs": 1}, (9.5, 0.5, 4.1)),  # 1,126 operations of 8 ms
     ],
 )
-def test_a_comparison_is_measured_for_400_rounds(changes, expected):
+def test_a_closed_loop_is_measured_for_100_rounds_and_until_it_has_its_samples(changes, expected):
     assert lengths(settings(**changes)) == expected
 
 
@@ -80,17 +80,14 @@ def regions(tmp_path):
     ("changes", "measured_s"),
     [
         ({}, 4),
-        ({"clients": 500}, 4),
-        ({"clients": 2, "runs": 15}, 4),
-        ({"read_percent": 50}, 8),
-        ({"runs": 1}, 12),
-        ({"clients": 1}, 15),  # 3 x 375 operations just have a p99.9
-        ({"clients": 2, "runs": 1}, 6),  # 2 x 375 operations have only a p99
+        ({"clients": 500}, 3.9),  # 100,000 operations
+        ({"clients": 2}, 14.3),  # 367 operations at the two sites that take 78 ms
+        ({"clients": 2, "runs": 15}, 14.3),
+        ({"clients": 1}, 15),
     ],
 )
 def test_between_regions_100_rounds_suffice_unless_a_tail_needs_more(changes, measured_s, regions):
-    warmup_s = 1 if measured_s == 15 else 0.5
-    assert lengths(settings(**regions, **changes)) == (warmup_s + measured_s, warmup_s, 2.1)
+    assert lengths(settings(**regions, **changes))[:2] == (1 + measured_s, 1)
 
 
 def test_the_default_comparison_keeps_its_lengths():
@@ -116,10 +113,10 @@ def test_a_run_continues_for_5_s_after_the_retry_that_a_fault_causes(faults, tim
 
 def test_a_study_waits_for_the_retry(tmp_path):
     file = tmp_path / "study.toml"
-    file.write_text('seeds = 1\nfaults = ["crash:follower@6"]\nvary."fault.at_ms" = [4000, 6000]')
+    file.write_text('seeds = 1\nfaults = ["crash:follower@6"]\nvary."fault.at_ms" = [9000, 11000]')
     for _ in ("as written", "as saved"):
         study = prepare_study(read_scenario(file).settings(StudyOptions, {}).data)
-        assert {run.work.scenario.duration for run in study.runs.values()} == {19, 21}
+        assert {run.work.scenario.duration for run in study.runs.values()} == {17, 19}
         file.write_text(scenario_toml(study.identity()))
 
 
@@ -153,14 +150,10 @@ def test_only_the_steady_parts_of_a_trial_are_shortened(changes, expected):
     assert scenario.duration == 20
 
 
-
-
 def saved(scenario, folder, **edits):
     file = folder / "saved.toml"
     file.write_text(scenario_toml(with_chosen(scenario) | edits))
     return read_scenario(file)
-
-
 
 
 @pytest.mark.parametrize("kind", [Scenario, Failover])
@@ -216,8 +209,8 @@ def test_a_plans_lengths_hold_unless_the_load_or_the_faults_change(planned, tmp_
 
     for flag in ({"rate": 5000}, {"clients": 10}):
         assert planned.settings(Scenario, flag).duration == 16
-    assert planned.settings(Scenario, {"workload": "ycsb-a"}).duration == 75  # 1,100 operations of 3 runs at 5 ops/s
-    assert planned.settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
+    assert planned.settings(Scenario, {"workload": "ycsb-a"}).duration == 148  # 1,100 writes of 3 runs at 5 ops/s
+    assert planned.settings(Scenario, {"faults": ["crash:leader@12"]}).duration == 20
     assert planned.settings(Failover, {}).duration == 20
 
 
@@ -235,7 +228,7 @@ def test_a_run_saves_which_lengths_it_chose(tmp_path):
     brief = {"protocols": ["raft"], "runs": 1, "no_sweeps": True, "rate": 2, "jobs": 1, "out": tmp_path}
     run_experiment("compare", None, ZONES | brief)
     source = read_scenario(tmp_path / "scenario.toml")
-    assert source.settings(Scenario, {"faults": ["crash:leader@5"]}).duration == 20
+    assert source.settings(Scenario, {"faults": ["crash:leader@12"]}).duration == 20
     assert source.settings(StudyOptions, {}).data.keys().isdisjoint({"duration", "chosen"})
 
 
@@ -272,21 +265,45 @@ def test_the_rate_of_a_closed_loop_follows_from_the_latency_of_each_site(reads, 
         ({"rate": 1}, 368),
         ({"rate": 1, "runs": 30}, 368),
         ({"rate": 1, "leader": "none"}, 370),  # its warm-up is longer
-        ({"rate": 0.01}, 400),
+        ({"rate": 0.01}, 401),
+        ({"rate": 400, "read_percent": 95}, 20),  # 20 writes/s
+        ({"rate": 400, "read_percent": 99.9}, 85),  # 100,000 operations
         ({"rate": 1, "duration": 16}, 16),
         ({"rate": 1, "faults": ["pause:leader@5+1"]}, 16),
-        ({"rate": 1, "protocols": ["raft+groups"]}, 16),
+        ({"rate": 1, "protocols": ["raft+groups"]}, 134),  # 250 heartbeats/s count as operations
     ],
 )
 def test_a_low_rate_gets_the_operations_for_a_p99(changes, duration):
     scenario = settings(**changes)
     assert scenario.duration == duration
-    assert ("--duration" in command_line(scenario)) == ("duration" in changes)
+
+
+@pytest.mark.parametrize(
+    ("changes", "seeds"),
+    [
+        ({"rate": 400, "duration": 2}, 3),
+        ({"rate": 10, "duration": 11}, 11),
+        ({"rate": 10, "faults": ["pause:leader@5+1"]}, 8),
+        ({"rate": 10, "duration": 11, "runs": 2}, 2),
+        ({"rate": 10, "duration": 11, "seed": 7}, 1),
+        ({"rate": 0.1, "duration": 2}, 100),
+        ({"rate": 30, "duration": 11, "limits": ["p999_ms=50"]}, 12),  # 1,126 operations at 10 ops/s
+        ({"rate": 0, "clients": 1, "duration": 1.1}, 3),
+    ],
+)
+def test_an_open_loop_of_a_fixed_length_gets_more_seeds(changes, seeds):
+    scenario = settings(**changes)
+    assert len(scenario.seeds) == seeds
+
+
+def test_the_recorded_command_keeps_the_default_seeds_where_the_rule_would_add_some():
+    assert "--runs 3" in command_line(settings(rate=10, duration=11, runs=3))
 
 
 def test_the_other_workloads_of_a_low_rate_get_as_many():
     planned = alternatives(prepare(settings(rate=2)))
-    assert {run.settings.duration_s for each in planned for run in each.runs} == {185}
+    runs = [run.settings for each in planned if each.name == "hot_key" for run in each.runs]
+    assert [3 * 2 * (each.duration_s - each.warmup_s) for each in runs] == approx([1100] * 3)
 
 
 def test_a_study_lengthens_only_its_light_rows(tmp_path):
@@ -296,28 +313,16 @@ def test_a_study_lengthens_only_its_light_rows(tmp_path):
     assert [run.work.run.settings.duration_s for run in study.runs.values()] == [185, 16]
 
 
+LEASES = {"sites": ["Paris", "London", "Montreal"], "workload": "ycsb-b", "read_by": "best", "clients": 10}
 
 
-LEASES = {"sites": ["Paris", "London", "Montreal"], "workload": "ycsb-b", "read_by": "best"}
-
-
-def test_lease_reads_shorten_a_run_but_leave_the_farthest_site_the_writes_for_a_p99():
-    scenario = read_scenario(None).settings(Scenario, LEASES)
-    measured_s = scenario.duration - scenario.warmup
-    writes = 3 * 10 * 0.05 * measured_s / 0.080  # three seeds of ten clients, 80 ms from the leader
-    assert 110 < writes < 130
-
-
-@pytest.mark.parametrize("change", [{"duration": 16}, {"rate": 500}, {"read_by": "log"}, {"think_ms": 10}])
-def test_a_run_that_lease_reads_cannot_flood_or_that_has_a_duration_keeps_its_length(change):
-    assert read_scenario(None).settings(Scenario, LEASES | change).duration == 16
+def test_lease_reads_cannot_flood_a_run():
+    scenario = read_scenario(None).settings(Scenario, LEASES | {"workload": "ycsb-c"})
+    [run] = [run for run in plan(prepare(scenario)) if run.key == "main-raft-seed1"]
+    assert rate_of(run.settings) * (scenario.duration - scenario.warmup) == approx(100_000, rel=0.02)
 
 
 def test_leases_without_reads_change_no_length():
     writes = {"sites": LEASES["sites"], "clients": 200}
     with_leases, without = (read_scenario(None).settings(Scenario, writes | each) for each in ({"read_by": "best"}, {}))
     assert lengths(with_leases) == lengths(without)
-
-
-
-

@@ -43,7 +43,7 @@ CONSUL = {"election_timeout": (5000, 10000), "heartbeat": 500}
         (Failover, CONSUL | {"restart_after": 30}, 106),
         (Failover, CONSUL | {"duration": 20}, 20),
         (Scenario, CONSUL, 16),
-        (Scenario, {"faults": ["crash:leader@5"]}, 5 + 10 + 5),  # 5 s beyond the client timeout
+        (Scenario, {"faults": ["crash:leader@12"]}, 12 + 3 + 5),  # 5 s beyond the client timeout
         (Scenario, CONSUL | {"faults": ["crash:leader@5"]}, 80),
         (Scenario, CONSUL | {"faults": ["crash:leader@5"], "duration": 16}, 16),
     ],

@@ -14,7 +14,7 @@ from consensus_bench.experiments.study.tasks import columns
 def test_every_declared_measurement_is_a_column():
     numbers = [name for name, kind in Numbers.__annotations__.items() if kind.startswith(("int", "float"))]
     declared = {*numbers, *BY_SITE.metrics, *SUMMARY, *COSTS, *RESOURCES, *LOAD, *CONFLICT, *POPULATION_COLUMNS}
-    settings = {"replica", "offered_ops", "conflict_percent", "duration_s"}
+    settings = {"replica", "conflict_percent", "duration_s"}
     assert declared - {*columns("")} == settings | {"saturated"}  # the verdict of a throughput search
 
 

@@ -129,7 +129,7 @@ def test_an_unconfirmed_side_of_a_trade_off_is_only_possible(lower, other):
     [
         (latency([60, 100]), []),
         (latency([60, 90], standing=available(0.5, 1)), ["is_by_availability"]),
-        (latency([60, 90], standing=Standing(saturated=["a"])), ["has_unequal_loads"]),
+        (latency([math.inf, 90], standing=Standing(loads={"a": 900, "b": 100})), ["has_unequal_loads"]),
         (
             latency([90, 90], standing=Standing(availability={"a": 0.9, "b": 0.9}, medians={"a": 20, "b": 40})),
             ["ties_only_by_outage"],
