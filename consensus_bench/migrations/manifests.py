@@ -126,7 +126,7 @@ def _scenario(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> Data:
     if not has_clients:
         return found
     found, _ = with_former_profiles(found, profile_format(_scenario_format(stored)))
-    return {"route": "direct", **found}
+    return {**found, "route": found.get("route", "direct")}
 
 
 def _definitions(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, str]:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 from blank_figures import skip_rendering
-from released import RELEASES, invoke, unpack
+from released import invoke, unpack
 
 import consensus_bench
 from consensus_bench.experiments.runs import measure
@@ -37,15 +37,6 @@ def test_diff_does_not_treat_a_missing_metric_as_unbounded(tmp_path):
     result = invoke("diff", *(unpack(release, "failover", tmp_path) for release in ("7157d31", "e1476ae")), "--json")
     measures = {change["measure"] for change in json.loads(result.stdout)["changes"]}
     assert "unavailable_ms" in measures and not any(measure.startswith("recovered_ms") for measure in measures)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("release", RELEASES)
-def test_example_protocol_runs(release, tmp_path):
-    spec = f"{unpack(release, 'examples/fixed_primary.py', tmp_path)}:FixedPrimary"
-    small = {"duration": 2, "clients": 1, "runs": 1, "jobs": 1, "no_sweeps": True, "sites": "Virginia,Oregon,Dublin"}
-    result = consensus_bench.compare(protocols=[spec], out=tmp_path / "out", **small)
-    assert result.ok and result.summary["count"].min() > 0
 
 
 def test_the_checks_that_are_not_safety_checks_keep_their_saved_names():

@@ -13,7 +13,9 @@ from released import RELEASES, files, invoke, unpack
 
 import consensus_bench
 from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.study.former_keys import replanned
 from consensus_bench.migrations.manifests import migrate_manifest
+from consensus_bench.report.player.stored import DEFERRED_FILE
 
 OF_COMPARISON = {"summary": "summary.csv", "scorecard": "scorecard.csv", "load": "load.csv", "costs": "costs.csv"}
 OF_FAILOVER = {"failover": "failover.csv", "outages": "outages.csv", "summary": "summary.csv"}
@@ -125,6 +127,33 @@ def test_a_report_needs_neither_the_users_inputs_nor_their_code(release, kind, t
     assert len(consensus_bench.load(folder).scores)
     assert "Raft" in consensus_bench.write_report(folder).read_text(encoding="utf-8")
     assert "manifest.json" in opened and not [name for name in opened if name.startswith("mine")]
+
+
+@pytest.mark.slow
+def test_a_deferred_report_repeats_nothing_of_another_release(tmp_path, monkeypatch):
+    folder = unpack("0.16.0", "failover", tmp_path)
+    (folder / "scenes.json").unlink()
+    (folder / DEFERRED_FILE).write_text("{}")
+    opened = []
+    monkeypatch.setattr(io, "open", partial(logged_open, opened, io.open))
+    assert consensus_bench.write_report(folder).is_file()
+    assert "manifest.json" in opened and "scenario.toml" not in opened
+
+
+@pytest.mark.parametrize(
+    "named",
+    [
+        {"protocols": ["theirs.py:Name"]},
+        {"protocol": "theirs.py:Name"},
+        {"vary": {"process": ["theirs.py:name"]}},
+        {"points": [{"processes": "theirs.py:name"}]},
+    ],
+)
+def test_planning_an_interrupted_study_again_imports_nothing(named, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("theirs.py").write_text("open('imported', 'w')")
+    assert replanned({"code": {"version": "0.3.0"}, "scenario": {"vary": {"clients": [1]}} | named}) is None
+    assert not Path("imported").exists()
 
 
 def test_the_first_release_called_a_dropping_link_lossy(tmp_path):

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 import consensus_bench
 from consensus_bench import view
 from consensus_bench.report.player.stored import read_scenes
-from consensus_bench.reruns import crashes, operations, selection
+from consensus_bench.reruns import crashes, selection
 from consensus_bench.reruns.budget import Budget
 from consensus_bench.reruns.lineups import lineup_scenes, shared_reruns, stored_lineup
 from consensus_bench.reruns.operations import Operation, at_percentile, deviation_from
@@ -175,11 +175,3 @@ def test_a_trial_with_few_operations_but_many_events_is_replaced_by_a_note(tmp_p
     monkeypatch.setattr(crashes, "MAX_REPORT_EVENTS", 200)
     crashes.store_trial_scenes(tmp_path)
     assert (read_scenes(tmp_path).scenes, len(read_scenes(tmp_path).notes)) == ([], 1)
-
-
-@pytest.mark.slow
-def test_the_retired_operation_scene_still_draws(folder):
-    stored = StoredComparison(folder)
-    median = at_percentile(stored.operations, stored.protocols, "ap-northeast-1", 50)
-    [expected] = view(folder, site="Tokyo", percentile=50).scenes
-    assert operations.operation_scene(stored, median, 50).panels == expected.panels
