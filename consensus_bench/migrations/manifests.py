@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from consensus_bench.migrations.defaults import FIRST_RELEASE, SECOND_RELEASE, former_options
+from consensus_bench.migrations.defaults import FIRST_RELEASE, SECOND_RELEASE, former_options, with_former_defaults
 from consensus_bench.migrations.nested import Data, needs_topology
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 from consensus_bench.migrations.scenarios import had_default_nemesis, with_dropping_links, without_switches
@@ -125,8 +125,12 @@ def _scenario(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> Data:
     has_clients = "elections" not in (stored.get("kind"), scenario.get("kind"))
     if not has_clients:
         return found
+    if _is_first_release(stored):
+        found["zone_rtt_ms"] = 1.0
     found, _ = with_former_profiles(found, profile_format(_scenario_format(stored)))
-    return {**found, "route": found.get("route", "direct")}
+    as_saved = with_former_defaults({**found, "defaults": {}}, _scenario_format(stored))
+    del as_saved["defaults"]  # the options are in ``former_options``
+    return found | as_saved
 
 
 def _definitions(scenario: Mapping[str, Any], stored: Mapping[str, Any]) -> dict[str, str]:

@@ -8,14 +8,10 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.migrations.nested import Data
-from consensus_bench.migrations.scenarios import migrate_scenario
-
 
 class RunNames(NamedTuple):
     """What the name of a run's file depended on, besides its protocol and settings."""
 
-    scenario_format: int
     package_hash: str
     fields: frozenset[str]
     """The names of all fields in the hashed settings, at any depth."""
@@ -24,11 +20,6 @@ class RunNames(NamedTuple):
     default_source: str
     trial_parts: int
     """How many parts of a failover trial were hashed. A single one stood alone."""
-
-    def scenario(self, manifest: Mapping[str, Any]) -> Data:
-        """Return the scenario of a study's ``manifest`` with its former settings. Only given options were hashed."""
-        saved = {**manifest["scenario"], "version": self.scenario_format, "defaults": {}}
-        return {key: value for key, value in migrate_scenario(saved, manifest).data.items() if key != "defaults"}
 
     def key(self, spec: str, settings: Any) -> str:
         """Name the run of the protocol ``spec`` with the plain ``settings``, which have only ``fields``."""
@@ -60,7 +51,6 @@ _ADDED_FIELDS: Final = (
 _UNEVEN_COSTS: Final = {"receive_us": 12.5, "send_us": 0.5}
 RUN_NAMES: Final = {
     "0.2.0": RunNames(
-        2,
         "de715cae256d879576a6e394d4707cf7ccfbab0b4276605eaa60304f7c04fd0a",
         frozenset(_FIELDS.split()),
         _UNEVEN_COSTS | {"execute_us": 0.0, "tcp_window_kb": 0.0},
@@ -70,7 +60,6 @@ RUN_NAMES: Final = {
         trial_parts=1,
     ),
     "0.3.0": RunNames(
-        4,
         "ed59e57505e74a0a5bf6f96e71ee83da743253a8d2751b0466c14e3d2b9188d5",
         frozenset([*_FIELDS.split(), *_ADDED_FIELDS.split()]),
         _UNEVEN_COSTS,

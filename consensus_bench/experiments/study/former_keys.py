@@ -30,8 +30,9 @@ def replanned(manifest: Mapping[str, Any]) -> Study | None:
     names = RUN_NAMES.get(manifest.get("code", {}).get("version"))
     if names is None or _names_code(manifest["scenario"]):
         return None
+    given = {key: value for key, value in manifest["scenario"].items() if key != "defaults"}  # these were not hashed
     try:
-        study = prepare_study(names.scenario(manifest))
+        study = prepare_study(given)
     except ConfigError:  # an input file is gone
         return None
 

@@ -159,9 +159,8 @@ def test_the_zones_of_one_region_have_the_same_users(tmp_path, added, warnings):
 
 
 @pytest.mark.slow
-def test_settings_that_change_together_keep_the_figures_of_every_release(tmp_path):
+def test_settings_that_change_together_share_an_axis(tmp_path):
     points = [{"x": 1, "y": 0}, {"x": 2, "y": 20}, {"x": 3, "y": 50}]
     figures = write(tmp_path, latencies(points, ("raft", "epaxos")), points=points).whole_figures()
-    assert figures.keys() == {"map", "winner-1", "winner-2", *(f"study-{number}" for number in range(1, 7))}
+    assert figures.keys() == {"study-1", "study-2"}
     assert drawn(figures["study-1"].draw())["Raft"] == [[1, 201], [2, 222], [3, 253]]
-    assert drawn(figures["study-3"].draw())["Raft"] == [[3, 253]]

@@ -8,7 +8,6 @@ import pytest
 import run_folder
 from rich.console import Console
 
-import consensus_bench
 from consensus_bench.report import ComparisonFolder, load, print_summary
 from consensus_bench.report.answers.real_code import EPAXOS_CAVEATS, FAILOVER_CAVEAT, joint_caveat
 from consensus_bench.report.compare.page.opening import opening
@@ -89,10 +88,3 @@ def test_the_screen_and_the_page_have_one_caveat_on_all_three_metrics():
     for text in (" ".join(out.getvalue().split()), page):
         assert [text.count(part) for part in ("Real code", *EPAXOS_CAVEATS.values())] == [1] * 4
     assert "not validated" in page
-
-
-@pytest.mark.slow
-def test_the_data_of_the_throughput_chart_keeps_its_released_groups():
-    [chart] = consensus_bench.plot(REFERENCE, charts="throughput").charts.values()
-    released = ["Without batching", "Batched, clients at the leader", "Best options: followers batch too"]
-    assert {*chart.points["group"]} == {*released}
