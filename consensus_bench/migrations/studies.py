@@ -28,6 +28,8 @@ class RunNames(NamedTuple):
     def scenario(self, manifest: Mapping[str, Any]) -> Data:
         """Return the scenario of a study's ``manifest`` with its former settings. Only given options were hashed."""
         saved = {**manifest["scenario"], "version": self.scenario_format, "defaults": {}}
+        if saved.get("kind", "study") in ("study", "throughput"):  # faults did not shorten the timeout
+            saved.setdefault("client_timeout_ms", 10_000.0)
         return {key: value for key, value in migrate_scenario(saved, manifest).data.items() if key != "defaults"}
 
     def key(self, spec: str, settings: Any) -> str:

@@ -320,7 +320,7 @@ def study_of(file, settings):
     ("earlier", "added"),
     [
         ({**READS, "read_by": "local"}, {"read_by": "log"}),
-        (READS, {"limits": ["write_p99_ms=9"]}),
+        (READS, {"limits": ["write_p999_ms=9"]}),
         ({**REGIONS, "kind": "failover"}, {"duration": 20}),
     ],
 )

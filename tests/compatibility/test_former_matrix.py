@@ -29,7 +29,7 @@ def read(folder, kind, *lines):
 @pytest.mark.parametrize("kind", [Scenario, Failover, Throughput])
 def test_a_scenario_has_the_matrix_of_its_version(kind, version, matrix, tmp_path):
     assert read(tmp_path, kind, f"version = {version}").topology == matrix
-    assert read(tmp_path, kind, f"version = {version}", 'topology = "gcp-2019"').topology == "gcp-2019"
+    assert read(tmp_path, kind, f"version = {version}", 'topology = "paxi-wan"').topology == "paxi-wan"
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,7 @@ def replanned(manifest: Mapping[str, Any]) -> Study | None:
     if names is None or _names_code(manifest["scenario"]):
         return None
     try:
-        study = prepare_study(names.scenario(manifest))
+        study = prepare_study(names.scenario(manifest), as_stated=True)
     except ConfigError:  # an input file is gone
         return None
 

@@ -64,7 +64,6 @@ KEPT = {
     "workload.preloaded": workload(preloaded=False),
     "workload.equal_loads": workload(equal_loads=False),
     "workload.private_keys": workload(private_keys=9),
-    "workload.clients": workload(clients=2),
     "workload.reads": workload(reads=0.5),
     "workload.conflict": workload(conflict=25),
     "workload.keys": workload(keys="uniform"),
@@ -90,6 +89,7 @@ REPORTED = {
     "batch size": (options(batch_size=20), {"options.batch_size": {"unbatched", "thrifty"}}),
     "thrifty": (options(thrifty=False), {"options.thrifty": {"thrifty", "tuned"}}),
     "workload.rate": (workload(rate=500), {"load": {CRASHED}}),
+    "workload.clients": (workload(clients=2), {"load": {CRASHED}}),
     "workload.think_ms": (workload(think_ms=5), {"load": {CRASHED}}),
     "workload.size": (workload(size=4096), {"workload.size": {HOT}}),
     "local reads": (

@@ -28,7 +28,7 @@ def setup_with(**settings):
         ({"workload": {"conflict": 25, "rate": 400}}, 800),
         ({"workload": {"reads": 1.0}}, 0),
         ({"workload": {"preset": "zipf"}}, 4000),
-        ({"workload": {"preset": "ycsb-a"}}, 4000),
+        ({"workload": {"preset": "ycsb-a"}}, 2000),
         ({"profile": {"receive_us": 13.0, "send_us": 13.0}}, 2000),  # a leader sustains 7,300 ops/s
         ({"profile": {"base": "zero", "execute_us": 2500}, "workload": {"rate": 100}}, 200),  # of 400 ops/s
         ({"profile": {"base": "zero", "execute_us": 2500}, "workload": {"rate": 130}}, 0),

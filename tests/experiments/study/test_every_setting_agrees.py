@@ -199,7 +199,7 @@ def other_runs(kind, name, entry):
     """Return the values at which the study plans other runs than the command."""
     study, _, commands = settings_of(kind, name, entry)
     options = read_scenario(None).settings(StudyOptions, study)
-    points = prepare_study(options.data, options=None if kind == "failover" else options).points
+    points = prepare_study(options.data).points
     return [point[name] for (point, keys), own in zip(points, commands, strict=True) if {*keys} != planned(kind, own)]
 
 

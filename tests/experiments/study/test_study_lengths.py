@@ -27,7 +27,7 @@ def durations(file=None, **given):
     ("key", "values"),
     [
         ("zone_rtt", [1, 29, 3]),
-        ("clients", [1, 16]),
+        ("clients", [1, 1000]),
         ("warmup", [0.2, 3]),
         ("rate", [0, 100]),
         ("sites", ["Virginia:3", "Virginia,Dublin,Tokyo"]),
