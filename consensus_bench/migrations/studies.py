@@ -21,6 +21,13 @@ class RunNames(NamedTuple):
     trial_parts: int
     """How many parts of a failover trial were hashed. A single one stood alone."""
 
+    def scenario(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the scenario of a study's migrated ``manifest`` as it was hashed, with only the given options."""
+        saved = {key: value for key, value in manifest["scenario"].items() if key != "defaults"}
+        if saved.get("kind", "study") in ("study", "throughput"):  # faults did not shorten the timeout
+            saved.setdefault("client_timeout_ms", 10_000.0)
+        return saved
+
     def key(self, spec: str, settings: Any) -> str:
         """Name the run of the protocol ``spec`` with the plain ``settings``, which have only ``fields``."""
         encoded = msgspec.json.encode(settings)
