@@ -56,7 +56,7 @@ def share_clauses(decision: Decision, trials: Frame) -> list[str]:
     clauses = []
     for tier in decision.tiers or [(name,) for name in totals]:
         by_text: dict[tuple[str, str], list[str]] = {}
-        for name in tier:
+        for name in sorted(tier, key=totals.__getitem__):
             verbs = _verbs(counts.get(name, 0), totals[name], decision.values[SHARE][name], span_ms)
             by_text.setdefault(verbs, []).append(name)
         clauses += [with_verb(names, *verbs) for verbs, names in by_text.items()]

@@ -221,6 +221,21 @@ def test_a_maximum_that_random_arrivals_refute_is_lowered_with_or_without_a_swee
     assert len({run.key for run in found.runs}) == len(found.runs)
 
 
+def test_timeouts_that_begin_far_below_the_paced_maximum_lower_it_that_far():
+    found = bursty(lambda rate: probe(rate, cpu=rate / 100, p99_ms=100 if rate < 20 else 10_007))
+    assert 18 <= found.capacity.ops < 20
+
+
+@pytest.mark.parametrize(("slowest_at_light_ms", "low", "high"), [(100, 18, 20), (10_007, 99, 101)])
+def test_rare_timeouts_count_only_if_a_light_load_has_none(slowest_at_light_ms, low, high):
+    def at_random(rate):
+        found = probe(rate, cpu=rate / 100)
+        tail = {"max_ms": slowest_at_light_ms} if rate < 20 else {"max_ms": 10_007, "p999_ms": 10_007}
+        return replace(found, numbers=replace(found.numbers, execute=replace(found.numbers.execute, **tail)))
+
+    assert low <= bursty(at_random).capacity.ops < high
+
+
 def test_timeouts_at_any_load_do_not_lower_the_maximum():
     assert bursty(lambda rate: probe(rate, cpu=rate / 100, p99_ms=10_007)).capacity.ops == pytest.approx(100)
 
@@ -233,7 +248,7 @@ def test_the_sweep_reuses_the_run_that_confirms_the_maximum():
 @pytest.mark.slow
 @pytest.mark.xslow
 def test_a_slow_cpu_sustains_fewer_random_arrivals_than_paced_ones():
-    """In direct runs of 200 s, the p99 is 0.7 s at 55 ops/s, and the client timeout at 62. Paced, 73 are served."""
+    """In direct runs of 200 s, the p99 is 0.7 s at 55 ops/s, and requests time out at 62. Paced runs serve more."""
     fault = "slow-cpu:us-east-1c@0,factor=1,delay=5ms"
     given = {"protocols": ["epaxos"], "sites": ["Virginia:3"], "workload": {"size": 100_000}, "faults": [fault]}
     assert 55 <= searched(planned(**given, leader="best", profile="m5-large")).capacity.ops < 62
