@@ -25,6 +25,13 @@ def migrate_faults(rows: DataFrame, manifest: Mapping[str, Any]) -> DataFrame:
     return rows.replace({"kind": {"lossy-link": "dropping-link"}})
 
 
+def migrate_capacity(rows: DataFrame) -> DataFrame:
+    """Convert ``capacity.csv``. Before it marked the search with the scenario's options, only "batched" had others."""
+    if "as_configured" in rows or "variant" not in rows:
+        return rows
+    return rows.assign(as_configured=rows["variant"].ne("batched").astype(int))
+
+
 def migrate_study_results(rows: DataFrame, scenario: Mapping[str, Any]) -> DataFrame:
     """Derive the times at the surviving sites of a failover study up to 0.7.0, if they are known for every trial.
 

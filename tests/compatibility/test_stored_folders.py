@@ -156,6 +156,21 @@ def test_planning_an_interrupted_study_again_imports_nothing(named, tmp_path, mo
     assert not Path("imported").exists()
 
 
+def test_searches_without_a_mark_of_the_configured_one_have_scores(tmp_path):
+    folder = unpack("0.2.0", "compare", tmp_path)
+    stored = pd.read_csv(unpack("0.2.0", "throughput/capacity.csv", tmp_path))
+    searches = [
+        stored.assign(variant=name, max_throughput_ops=ops) for name, ops in (("unbatched", 15), ("batched", 90))
+    ]
+    pd.concat(searches).to_csv(folder / "capacity.csv", index=False)
+    card = pd.read_csv(folder / "scorecard.csv").assign(max_throughput_ops=15, max_throughput_batched_ops=90)
+    card.to_csv(folder / "scorecard.csv", index=False)
+
+    run = consensus_bench.load(folder)
+    assert [*run.capacity["as_configured"]] == [1, 0]
+    assert [*run.scores.loc["raft", ["max_throughput_ops", "max_throughput_batched_ops"]]] == [15, 90]
+
+
 def test_the_first_release_called_a_dropping_link_lossy(tmp_path):
     kinds = [{*consensus_bench.load(unpack(release, "compare", tmp_path)).faults["kind"]} for release in RELEASES[:2]]
     assert kinds == [{"dropping-link"}, {"lossy-link"}]
