@@ -101,8 +101,9 @@ def drawn_with_full_cpu(case):
     return rtts_ms, settings | {"profile": profile | {"tcp_window_kb": window_kb}}
 
 
+@pytest.mark.xslow
 @pytest.mark.parametrize("thrifty", [False, True], ids=["all", "thrifty"])
-@pytest.mark.parametrize("case", [0, *(pytest.param(case, marks=pytest.mark.xslow) for case in range(1, CASES // 2))])
+@pytest.mark.parametrize("case", range(CASES // 2))
 def test_lagging_followers_save_a_full_cpu_only_the_commands_that_they_miss(case, thrifty, tmp_path):
     """If their catch-up came in larger messages, the CPU would stay full over a wide range of loads."""
     rtts_ms, settings = drawn_with_full_cpu(case)
