@@ -74,5 +74,5 @@ def test_a_study_can_be_extended_by_a_row_of_another_length(tmp_path):
 
     extended = run_experiment("study", None, given | {"vary": {"zone_rtt": [1, 29]}})
     assert extended.runs == 2
-    assert durations(saved) == {2, 4}
+    assert durations(saved) == {2, 1 + 3.1}  # 100 rounds of 31 ms
     assert durations(saved, sites="Virginia,Dublin,Tokyo") == {16}
