@@ -21,7 +21,7 @@ from matplotlib.patches import Rectangle
 import consensus_bench
 from consensus_bench.cli import running
 from consensus_bench.experiments.runs import long_work
-from consensus_bench.experiments.runs.runner import silent
+from consensus_bench.lab.lab import silent
 from consensus_bench.report.common.formatting import display_name
 from tests.note_outputs import is_in, lost_notes, plain
 from tools.combinations import forked

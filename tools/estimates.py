@@ -13,14 +13,16 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import Run, two_digits
+from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import Result, measure
+from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
+from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.run import Run
 from consensus_bench.report.winners.decision import ESTIMATE_ERROR
 
 _ZONES: Final = ["us-east-1:3"]
@@ -44,8 +46,8 @@ _PROFILES: Final[tuple[tuple[list[str], int, dict[str, float]], ...]] = (
 """The sites, the size of a value, and the costs that differ from the default profile."""
 
 
-def _result(run: Run) -> Result:
-    return measure(run)[0]
+def _result(run: Run) -> Outcome:
+    return measure(run)
 
 
 def _ops(found: Findings) -> float:

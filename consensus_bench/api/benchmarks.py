@@ -12,8 +12,8 @@ from consensus_bench.api.scenarios import ScenarioLike
 from consensus_bench.api.settings import CompareSettings, FailoverSettings, ThroughputSettings
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.runs.runner import Progress
 from consensus_bench.experiments.throughput.settings import Throughput
+from consensus_bench.lab.lab import Progress
 
 
 @expands(Scenario)

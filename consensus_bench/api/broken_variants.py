@@ -18,7 +18,7 @@ from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.output import REPORT, check_output, images
 from consensus_bench.contract.signatures import ATTACK_REPORT
 from consensus_bench.experiments.config.flag_values import make_folder
-from consensus_bench.experiments.runs.runner import pool_size
+from consensus_bench.lab.cpu_limit import pool_size
 
 if TYPE_CHECKING:
     from pandas import DataFrame

@@ -11,7 +11,7 @@ from consensus_bench.api.scenarios import ScenarioLike
 from consensus_bench.api.settings import ElectionsSettings
 from consensus_bench.contract import Replica
 from consensus_bench.experiments.elections.settings import Elections
-from consensus_bench.experiments.runs.runner import Progress
+from consensus_bench.lab.lab import Progress
 
 
 @expands(Elections)

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from functools import partial
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.experiments.runs.runner import Progress, silent
+from consensus_bench.lab.lab import Progress, silent
 
 
 @contextmanager

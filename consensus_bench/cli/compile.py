@@ -27,15 +27,15 @@ def command(out: Path | None, optimize: int, jobs: int | None, remove: bool) -> 
 
     This needs a C compiler and the 'fast' extra. Benchmarks then use the build unless CONSENSUS_BENCH_PURE=1 is set.
     """
-    from consensus_bench.experiments.runs.cpu_limit import usable_cores
     from consensus_bench.fast import install
+    from consensus_bench.lab.cpu_limit import cores
 
     if not remove:
         install.check_toolchain()
     folder = install.destination(out)
     if not remove:
         click.echo("compiling; this takes a few minutes", err=True)
-        install.install(folder, optimize, jobs or usable_cores())
+        install.install(folder, optimize, jobs or cores())
         click.echo(f"installed the compiled engine in {folder}")
     elif folder.exists():
         shutil.rmtree(folder)

@@ -29,8 +29,8 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
     from consensus_bench.api.deferred_reports import write_folder_report
     from consensus_bench.api.kinds import kind_at
     from consensus_bench.experiments.config.ignored import warn_of
-    from consensus_bench.experiments.runs.checkpoints import read_manifest
     from consensus_bench.experiments.runs.typed_manifest import Manifest
+    from consensus_bench.folder.manifest_file import read_manifest
     from consensus_bench.report import load, write_comparison
 
     first = Path(folders[0])

@@ -150,6 +150,12 @@ def atomic(path: Path) -> Iterator[Path]:
         new.unlink(missing_ok=True)
 
 
+def write_atomically(path: Path, data: bytes) -> None:
+    """Write a file atomically."""
+    with atomic(path) as new:
+        new.write_bytes(data)
+
+
 def _check_overwrite(folder: Path, names: Collection[str]) -> None:
     known = _checksums(folder)
     if foreign := sorted(name for name in names if not _is_generated(folder, name, known)):

@@ -32,7 +32,7 @@ def calibrate(live: LiveSetup, path: Path) -> dict[str, float]:
     check_output(path.parent, glob.escape(path.name), kind=PROFILE)
     polls: list[Counters] = []
     for run in (LiveRun(run.settings) for run in runs):
-        for check in run.measure()[0].checks:
+        for check in run.measure().checks:
             if check.verdict == "violated":
                 raise PropertyViolated(check.property, check.detail)
         if run.host.is_busy:

@@ -8,7 +8,7 @@ from random import Random
 from typing import Any, TypeAlias
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.runs.measure import window_of
+from consensus_bench.experiments.metrics.latency import window_of
 from consensus_bench.live.clients import Clients
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.timing import until

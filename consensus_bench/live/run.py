@@ -15,8 +15,6 @@ from consensus_bench.experiments.metrics import latency
 from consensus_bench.experiments.metrics.backlog import backlog
 from consensus_bench.experiments.metrics.staleness import with_staleness
 from consensus_bench.experiments.runs import measure
-from consensus_bench.experiments.runs.measure import Numbers, Result
-from consensus_bench.experiments.runs.runner import Stopped
 from consensus_bench.live.clients import Clients
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.etcd.binary import Binary
@@ -26,6 +24,8 @@ from consensus_bench.live.replicas import ReplicaCluster, ReplicaFailed
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import until
 from consensus_bench.live.wire import Counters, Poll
+from consensus_bench.measure.outcome import CLOSED_LOOP, Numbers, Outcome
+from consensus_bench.measure.run import Stopped
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.faults.effects import Injected
 from consensus_bench.simulation.world_state import SECOND_NS, Settings
@@ -63,7 +63,7 @@ class LiveRun:
         self._etcd = etcd
         self.host = HostLoad()
         self.fault_log: list[Injected] = []
-        self._window = measure.window_of(settings)
+        self._window = latency.window_of(settings)
         self._drain_s = min(settings.drain_s, settings.client_timeout_ms / 1000 + _RETRY_GRACE_S)
         self._lags_ns: list[int] = []
 
@@ -75,18 +75,18 @@ class LiveRun:
     def suspicions(self) -> list[tuple[int, int]]:
         return self.cluster.suspicions
 
-    def measure(self, key: str = "", stop: Callable[[], bool] = lambda: False) -> tuple[Result, Table]:
-        """Return the result and the history. Raise ``Stopped`` as soon as ``stop()`` is true."""
+    def measure(self, stop: Callable[[], bool] = bool) -> Outcome:
+        """Return the outcome. Raise ``Stopped`` as soon as ``stop()`` is true."""
         try:
             with Sandbox() as sandbox:
                 self.cluster = self._new_cluster(sandbox)
                 self._clients = Clients(self.cluster)
                 self.cluster.tasks.run(lambda: self._run(stop))
-                return self._check(key)
+                return self._check()
         except ReplicaFailed as error:
             table = self._clients.operations.table()
             check = Check(measure.NO_ERROR, "violated", len(table), str(error).splitlines()[-1])
-            return Result(key, [check], None, str(error)), table
+            return Outcome([check], None, str(error), source=table)
         except OSError as error:
             raise ConfigError(f"the live run failed: {error}") from error
 
@@ -128,7 +128,7 @@ class LiveRun:
             self._lags_ns.append(monotonic_ns() - due_ns)
         raise Stopped
 
-    def _check(self, key: str) -> tuple[Result, Table]:
+    def _check(self) -> Outcome:
         for process in self.cluster.processes.values():
             process.kill()
             process.wait()
@@ -139,12 +139,12 @@ class LiveRun:
         checks = self.cluster.verify(table)
         if self.cluster.local_reads is not None:
             if any(check.verdict == "violated" for check in checks):  # the later local reads are not identified
-                return Result(key, checks, None), table
+                return Outcome(checks, None, source=table)
             table = with_staleness(table, self.cluster.local_reads.served)
         checks += measure.check_history(table)
         checks.append(Check(measure.ANSWERED, "not decided" if pending else "holds", len(table), detail))
         is_violated = any(check.verdict == "violated" for check in checks)
-        return Result(key, checks, None if is_violated else self._numbers(table)), table
+        return Outcome(checks, None if is_violated else self._numbers(table), source=table)
 
     def _numbers(self, table: Table) -> Numbers:
         window = self._window
@@ -159,7 +159,7 @@ class LiveRun:
             facts=dict(self.cluster.facts),
             elections=self.elections,
             faults=self.fault_log,
-            backlog=backlog(table, window) if self.settings.workload.rate else measure.CLOSED_LOOP,
+            backlog=backlog(table, window) if self.settings.workload.rate else CLOSED_LOOP,
         )
 
     def _usage(self, polls: list[Counters]) -> Usage:

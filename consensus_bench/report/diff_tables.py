@@ -23,12 +23,12 @@ from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
 from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Metric
 from consensus_bench.experiments.metrics.weighted import mean_by_share
-from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.saved_settings import setups_in
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.store import read_results
 from consensus_bench.experiments.throughput import tables as throughput
+from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by

@@ -17,13 +17,16 @@ from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.elections import tables as election_tables
 from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.failover.downtime import downtime_of
-from consensus_bench.experiments.failover.trial import ALL, FaultImpact, run_trial, trials
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics import latency
 from consensus_bench.experiments.metrics.availability import response_gaps
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, window_of
 from consensus_bench.experiments.metrics.weighted import WEIGHTED, weighted_over_runs
-from consensus_bench.experiments.runs.measure import Result, measure, window_of
-from consensus_bench.experiments.runs.runner import Stopped
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.impact import ALL
+from consensus_bench.measure.outcome import FaultImpact, Outcome
+from consensus_bench.measure.run import Stopped
+from consensus_bench.measure.trial import run_trial
 from consensus_bench.reproduce.cases import Task
 from consensus_bench.simulation.operations import KIND_CODES
 
@@ -57,7 +60,7 @@ def simulate(task: Task, stop: Callable[[], bool]) -> Simulated:
     return Simulated({name: round(v, 6) for name, v in values.items() if v is not None and math.isfinite(v)})
 
 
-def _check(result: Result, seed: int) -> None:
+def _check(result: Outcome, seed: int) -> None:
     for check in result.checks:
         if check.verdict == "violated":
             raise PropertyViolated(check.property, f"seed {seed}: {check.detail}")
@@ -67,9 +70,9 @@ def _compare(task: Task, setup: Setup, stop: Callable[[], bool]) -> dict[str, fl
     runs = plan(setup)
     tables = []
     for run in runs:
-        result, table = measure(run, stop)
+        result = measure(run, stop)
         _check(result, run.seed)
-        tables.append(table)
+        tables.append(result.operations)
     window = window_of(runs[0].settings)
     values = {}
     for quantity, (name, site) in task.quantities.items():
@@ -115,10 +118,10 @@ def _is_available(table: Table, window: Window) -> bool:
 def _failover(task: Task, setup: Setup, stop: Callable[[], bool]) -> dict[str, float | None]:
     costs = []
     for trial in trials(setup):
-        result, _ = run_trial(trial, stop)
-        _check(result.verdict, trial.seed)
-        if result.cost is not None:  # otherwise the fault had no effect
-            costs.append(result.cost)
+        result = run_trial(trial, stop)
+        _check(result, trial.seed)
+        if result.impact is not None:  # otherwise the fault had no effect
+            costs.append(result.impact)
     return {
         quantity: _over_trials(name, ALL if site is None else setup.client_sites[site], costs)
         for quantity, (name, site) in task.quantities.items()

@@ -6,7 +6,7 @@ tolerance or the explanation of an out-of-tolerance result therefore updates the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -19,13 +19,16 @@ from consensus_bench.contract.input_records import relative_name
 from consensus_bench.contract.output import REPORT, images
 from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.hashed_code import REPRODUCE, hash_running
-from consensus_bench.experiments.runs.job import run_tasks
 from consensus_bench.experiments.runs.provenance import code_hash, code_state_of, sources_hash
-from consensus_bench.experiments.runs.run_folder import Done, RunFolder, run_in_folder
-from consensus_bench.experiments.runs.runner import Progress, silent
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.tables import Results
+from consensus_bench.lab.conduct import RunFolder, conduct
+from consensus_bench.lab.lab import Lab, Progress, silent
+from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.pool import cancelled
+from consensus_bench.lab.store import Store
+from consensus_bench.lab.workers import Processes
 from consensus_bench.reproduce.cases import Task, prepare_case, write_scenarios
 from consensus_bench.reproduce.experiment import Experiment, find_experiment, read_experiment, shipped
 from consensus_bench.reproduce.measures import Simulated, simulate
@@ -47,20 +50,18 @@ def reproduce(
     arguments = ["--all"] if list(names) == list(shipped()) else [relative_name(str(name)) for name in names]
     command = quoted("consensus-bench", KIND, *arguments)
 
-    def write(parts: Checkpoints[Simulated]) -> Done:
-        if (finished := sum(map(parts.holds, tasks))) < len(tasks):
-            return Done(finished, len(tasks), None)
-        simulated = {name: [parts.result(task.key) for task in group] for name, group in groups.items()}
+    def experiment(lab: Lab) -> Results | None:
+        found = iter(lab.map(_simulated, tasks))
+        simulated = {name: [next(found) for _ in group] for name, group in groups.items()}
         manifest = {"kind": KIND, "command": command, "simulated": msgspec.to_builtins(simulated)}
-        return Done(len(tasks), len(tasks), manifest)
+        return None if lab.has_gaps else Results({}, manifest, len(tasks))
 
     identity = {"kind": KIND, "experiments": {name: _digest(group) for name, group in groups.items()}}
-    code = code_state_of(_code_hash(tasks))
-    run_cases = partial(run_tasks, [tasks], _run_case, jobs, progress, write)
-    folder = run_in_folder(KIND, identity, code, Simulated, run_cases, out, FILES)
+    output = OutputFolder(KIND, identity, code_state_of(_code_hash(tasks)), out, FILES)
+    folder = conduct(experiment, output, Processes(jobs), progress)
     write_values(folder.path, experiments, Manifest.of(folder.manifest))
-    for name, experiment in experiments.items():
-        write_scenarios(folder.path, name, experiment.cases, groups[name])
+    for name, each in experiments.items():
+        write_scenarios(folder.path, name, each.cases, groups[name])
     return folder
 
 
@@ -75,7 +76,7 @@ def _prepare(names: Sequence[str]) -> tuple[dict[str, Experiment], dict[str, lis
         if name in experiments:
             raise ConfigError(f"{path}: another experiment is also named '{name}'; rename the file")
         experiments[name] = experiment
-        groups[name] = [prepare_case(f"{name}-{n}", case, experiment, path) for n, case in enumerate(experiment.cases)]
+        groups[name] = [prepare_case(case, experiment, path) for case in experiment.cases]
     return experiments, groups
 
 
@@ -90,5 +91,6 @@ def _code_hash(tasks: Sequence[Task]) -> str:
     return hash_running(REPRODUCE, " ".join([sources_hash({task.protocol for task in tasks}), *inputs]))
 
 
-def _run_case(task: Task, parts: Checkpoints[Simulated], stop: Callable[[], bool]) -> None:
-    parts.save(task.key, simulate(task, stop))
+def _simulated(store: Store, task: Task) -> Simulated | None:
+    """A case is stored as a whole, so that its operations need not be."""
+    return store.result(_digest([task]), Simulated, partial(simulate, task, cancelled))

@@ -57,7 +57,7 @@ def chrome_trace(windows: Iterable[Window]) -> dict[str, Any]:
 def _events(pid: int, window: Window) -> Iterator[dict[str, Any]]:
     run = window.subject.run
     replicas = window.subject.replicas
-    yield {"ph": "M", "name": "process_name", "pid": pid, "args": {"name": f"{display_name(run.protocol)}, {run.key}"}}
+    yield {"ph": "M", "name": "process_name", "pid": pid, "args": {"name": f"{display_name(run.protocol)}, {run.name}"}}
     # As in Linux, thread and process numbers share one namespace.
     tracks = [{"pid": pid, "tid": pid * _THREADS_PER_PROCESS + me} for me in range(len(replicas))]
     for track, name in zip(tracks, replicas, strict=True):

@@ -29,7 +29,7 @@ TINY = {"protocols": ["raft"], "sites": SITES, "clients": 1, "runs": 1, "duratio
 @pytest.fixture(autouse=True)
 def in_one_process_and_an_empty_folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("consensus_bench.experiments.runs.runner.cores", lambda: 1)
+    monkeypatch.setattr("consensus_bench.lab.cpu_limit.cores", lambda: 1)
 
 
 def run_example(name):

@@ -30,7 +30,6 @@ from consensus_bench.experiments.comparison.limits import (
     SCORECARD_LATENCIES,
     SURVIVING_TAIL,
 )
-from consensus_bench.experiments.elections.tables import write_elections
 from consensus_bench.experiments.metrics.by_kind import split_kind
 from consensus_bench.experiments.runs.limits import parse_limits
 from consensus_bench.experiments.runs.manifest import RunOutcome

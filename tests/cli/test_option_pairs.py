@@ -26,7 +26,7 @@ Setting = tuple[str, Sample]
 Row = dict[str, Sample]
 
 CHEAP = {
-    "experiments.runs.runner.cores": lambda: 1,
+    "lab.cpu_limit.cores": lambda: 1,
     "experiments.metrics.intervals.MIN_RUNS": 2,
     "experiments.placement.simulate.TRIALS": 1,
     "experiments.placement.simulate.CRASHES": 2,

@@ -16,9 +16,8 @@ import consensus_bench
 from consensus_bench.cli import group, running
 from consensus_bench.cli.bar import LaidOut
 from consensus_bench.contract.phases import phase, showing_phases
-from consensus_bench.experiments.comparison.run import early_scorecard
-from consensus_bench.experiments.runs.job import run_tasks
-from consensus_bench.experiments.runs.run_folder import Interrupted
+from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
+from consensus_bench.lab.conduct import Interrupted
 
 
 class Terminal(io.StringIO):

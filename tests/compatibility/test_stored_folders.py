@@ -12,8 +12,8 @@ from blank_figures import skip_rendering
 from released import RELEASES, files, invoke, unpack
 
 import consensus_bench
-from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.study.former_keys import replanned
+from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.migrations.manifests import migrate_manifest
 from consensus_bench.report.player.stored import DEFERRED_FILE
 

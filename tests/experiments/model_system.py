@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from consensus_bench.experiments.metrics.backlog import Backlog
 from consensus_bench.experiments.metrics.lag import Lag
 from consensus_bench.experiments.metrics.latency import Latencies
-from consensus_bench.experiments.runs.measure import Numbers, Result
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.runs.steady_state import Service
+from consensus_bench.measure.outcome import Numbers, Outcome
 from consensus_bench.simulation.fault_free_world import Usage
 
 ROUND = {
@@ -64,7 +64,7 @@ class Model(NamedTuple):
         numbers = replace(numbers, lags=[Lag(0), Lag(0), Lag(0, rate > self.lag_ops)])
         if run.lead_in:  # the fault has taken the first site, and its leadership
             numbers = replace(numbers, service=Service((1, 2), (0,), 700), elections=[(0, 0), (1, 1)])
-        return Result(run.key, [], numbers)
+        return Outcome([], numbers)
 
 
 def run_line(run):

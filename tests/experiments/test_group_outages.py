@@ -11,9 +11,10 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
-from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.trial import run_trial
 
 OTHER_SITES = ("us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
 
@@ -22,9 +23,9 @@ def rows_of(protocol="raft+groups", **keys):
     """The rows of ``failover.csv`` by site, for one trial."""
     data = {"protocols": [protocol], "seeds": 1, "at": 1.5, "duration": 7, "leader": "us-east-1", **keys}
     [trial] = trials(prepare_failover(make_data(data)))
-    result, _ = run_trial(trial, lambda: False)
-    rows = [dict(zip(FAILOVER, row, strict=True)) for row in rows_of_trial(trial, result.cost)]
-    return {row["site"]: row | {"duration_s": result.cost.duration_s} for row in rows}
+    result = run_trial(trial)
+    rows = [dict(zip(FAILOVER, row, strict=True)) for row in rows_of_trial(trial, result.impact)]
+    return {row["site"]: row | {"duration_s": result.impact.duration_s} for row in rows}
 
 
 def make_data(data):

@@ -17,7 +17,7 @@ import consensus_bench
 from consensus_bench.api.scenarios import Source
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import LeadIn, main_settings, plan_run
+from consensus_bench.experiments.config.run_list import main_settings, plan_run
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import manifest_settings
@@ -29,6 +29,7 @@ from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.causes import Cost
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.measure.run import LeadIn
 from consensus_bench.report.answers.bottlenecks import short_causes, short_limits
 from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum
 from consensus_bench.report.common.setup.conditions import run_lines
@@ -55,7 +56,7 @@ def settings_of(data: dict[str, Any], sweep_rate: float = 0) -> Settings:
 
 
 def sent(world: World) -> list[int]:
-    _, table = run_and_check("test", world, lambda: False)
+    table = run_and_check(world).operations
     return [*np.bincount(column(table, "site"), minlength=3)]
 
 

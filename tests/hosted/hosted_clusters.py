@@ -20,7 +20,7 @@ def simulate(spec, faults=(), **options):
     data |= {"protocols": [spec], "faults": faults, "options": {"*": options}, "client_timeout_ms": 500}
     run = plan(prepare(make_scenario(data)))[0]
     world = World(run.settings)
-    result, _ = run_and_check(run.key, world, bool)
+    result = run_and_check(world)
     assert [check for check in result.checks if check.verdict != "holds"] == []
     return world
 

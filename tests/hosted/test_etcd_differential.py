@@ -47,7 +47,7 @@ def means_ms(protocol, sites, writes_per_fsync, writes, **disk):
         "workload": {"rate": 2 * rate, "reads": 0.5, "swaps": 0}, "warmup": 0.6, "duration": 0.6 + writes / rate,
         "load_rates": [], "conflict_levels": [],
     }  # fmt: skip
-    by_kind = measure(plan(prepare(make_scenario(scenario)))[0])[0].numbers.by_kind
+    by_kind = measure(plan(prepare(make_scenario(scenario)))[0]).numbers.by_kind
     return {kind: by_kind[f"{kind}_execute"].mean_ms for kind in ("read", "write")}
 
 

@@ -17,7 +17,7 @@ def search_for(protocol, **settings):
 
 
 def findings_of(search):
-    return Findings(search, lambda run: measure(run)[0])
+    return Findings(search, lambda run: measure(run))
 
 
 def closed_form(search):

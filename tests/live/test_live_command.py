@@ -23,8 +23,9 @@ from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.profile_tables import parse_profile
 from consensus_bench.experiments.config.scenario import read_toml
-from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.tables import write_csv
 from consensus_bench.live import run as run_module
 from consensus_bench.live.calibration import fit_costs
 from consensus_bench.live.deviation import COLUMNS, deviations

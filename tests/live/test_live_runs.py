@@ -58,7 +58,8 @@ def completed_writes(table):
 )
 def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
     monkeypatch.setenv("ETCD_NAME", "the user's own member")
-    result, table = live_run(protocol, workload={"size": 5000}).measure()
+    result = live_run(protocol, workload={"size": 5000}).measure()
+    table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
     writes = completed_writes(table)
     assert (column(writes, "answered_ns") - column(writes, "sent_ns")).min() >= 20 * MS
@@ -69,7 +70,8 @@ def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.xslow
 def test_local_reads_are_checked_and_have_a_staleness():
-    result, table = live_run("raft", options={"raft": {"reads": "local"}}, workload={"reads": 0.7}).measure()
+    result = live_run("raft", options={"raft": {"reads": "local"}}, workload={"reads": 0.7}).measure()
+    table = result.operations
     assert set(verdicts(result).values()) == {"holds"} and CONSISTENT_PREFIX in verdicts(result)
     staleness = StalenessSummary(*staleness_cells([staleness_samples(table)]).values())
     assert staleness.count == (column(table, "kind") == KIND_CODES["get"]).sum()
@@ -89,7 +91,7 @@ def test_reads_of_preloaded_records_find_them_in_etcd(monkeypatch):
         return response
 
     monkeypatch.setattr(Gateway, "call", recording)
-    result, _ = live_run("etcd", workload={"preset": "ycsb-b", "records": 300}).measure()
+    result = live_run("etcd", workload={"preset": "ycsb-b", "records": 300}).measure()
     assert set(verdicts(result).values()) == {"holds"}
     assert set(found) == {1}
 
@@ -99,7 +101,8 @@ def test_reads_of_preloaded_records_find_them_in_etcd(monkeypatch):
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_cluster_recovers_from_its_logs(protocol):
     options = SHORT_TIMEOUTS | ({} if protocol == "etcd" else {"snapshot_every": 10})
-    result, table = live_run(protocol, duration=1.5, faults=["crash:all@1+0.1"], options={"*": options}).measure()
+    result = live_run(protocol, duration=1.5, faults=["crash:all@1+0.1"], options={"*": options}).measure()
+    table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
     (crash,) = result.numbers.faults
     assert column(table, "answered_ns").max() > crash.end_ns
@@ -113,7 +116,8 @@ def test_cluster_recovers_from_its_logs(protocol):
 def test_another_leader_takes_over(protocol, fault):
     scenario = {"duration": 1.5, "client_timeout_ms": 1000, "options": {"*": SHORT_TIMEOUTS}, "workload": {"reads": 0}}
     run = live_run(protocol, faults=[f"{fault}@0.5"], **scenario)
-    result, table = run.measure()
+    result = run.measure()
+    table = result.operations
     assert verdicts(result)[LINEARIZABILITY] == "holds"
     elected_ns, leader = run.elections[-1]
     assert elected_ns > run.fault_log[0].start_ns
@@ -155,7 +159,8 @@ def test_an_error_of_etcd_is_handled_by_its_cause(kind, code, message, outcome, 
 @pytest.mark.xslow
 def test_user_protocol_survives_a_crash_of_its_only_copy():
     run = live_run(user_protocol("SingleCopy"), faults=["crash:leader@0.2+0.05"], client_sites=["us-east-1a"])
-    result, table = run.measure()
+    result = run.measure()
+    table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
     assert [fault.target for fault in result.numbers.faults] == ["us-east-1a"]
     assert column(table, "attempts").max() == 2
@@ -168,7 +173,8 @@ def test_one_way_cut_and_site_crash_affect_only_their_sites():
     run = live_run(
         user_protocol("SingleCopy"), faults=faults, duration=1.5, client_timeout_ms=1000, workload={"rate": 60}
     )
-    result, table = run.measure()
+    result = run.measure()
+    table = result.operations
     assert verdicts(result)[ANSWERED] == "not decided"
     assert set(column(completed_writes(table), "site")) == {0, 2}
     assert column(table, "due_ns")[column(table, "site") == 2].max() < run.fault_log[1].start_ns
@@ -185,7 +191,7 @@ def test_one_way_cut_and_site_crash_affect_only_their_sites():
 )
 def test_broken_protocol_is_caught(name, faults, violated):
     client_sites = ["us-east-1a" if faults else "us-east-1b"]
-    result, _ = live_run(user_protocol(name), faults=faults, duration=1, client_sites=client_sites).measure()
+    result = live_run(user_protocol(name), faults=faults, duration=1, client_sites=client_sites).measure()
     assert verdicts(result)[violated] == "violated"
     assert result.numbers is None
 
@@ -283,7 +289,8 @@ def test_delay_line_is_bounded_and_keeps_order_when_the_delay_falls():
 @pytest.mark.parametrize("cut", ["us-east-1a>us-east-1b", "us-east-1b>us-east-1a"])
 def test_a_short_partition_needs_no_retry(cut):
     faults = [f"partition:{cut}@0.5+0.3"]
-    result, table = live_run("raft", faults=faults, duration=1.0, client_timeout_ms=10_000).measure()
+    result = live_run("raft", faults=faults, duration=1.0, client_timeout_ms=10_000).measure()
+    table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
     assert set(column(table, "attempts")) == {1}
 

@@ -29,7 +29,7 @@ def can_stall():
 @pytest.mark.usefixtures("can_stall")
 def test_a_leader_whose_disk_never_recovers_is_replaced():
     run = live_run("etcd", faults=["stalling-disk:leader@0.3"], duration=3, options=TIMEOUTS, client_timeout_ms=500)
-    result, _ = run.measure()
+    result = run.measure()
     assert not result.violated
     assert [(entry.kind, entry.target) for entry in run.fault_log] == [("stalling-disk", "us-east-1b")]
     assert run.elections[0][1] == 1 and run.elections[-1][1] != 1
@@ -44,7 +44,8 @@ def test_no_write_completes_while_all_disks_stall_even_across_a_restart():
     run = live_run(
         "etcd", faults=faults, duration=4, options=TIMEOUTS, client_timeout_ms=500, workload={"reads": 0, "rate": 10}
     )
-    result, table = run.measure()
+    result = run.measure()
+    table = result.operations
     stall = run.fault_log[0]
     answered = column(table, "answered_ns")[column(table, "due_ns") > stall.start_ns]
     assert not result.violated and (answered > stall.end_ns).any()

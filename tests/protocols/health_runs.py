@@ -30,7 +30,8 @@ class Run:
         [run] = plan(prepare(make_scenario(scenario | settings | {"options": {protocol: options or {}}})))
         self.sites, self.world = sites, World(run.settings)
         self.recorder = Recorder(self.world) if record else None
-        result, self.table = run_and_check(run.key, self.world, lambda: False)
+        result = run_and_check(self.world)
+        self.table = result.operations
         assert [check.property for check in result.checks if check.verdict == "violated"] == []
 
     @property

@@ -17,7 +17,8 @@ def large(client, key=None, size=500_000):
 
 
 def latencies_ms(world, after_s=0):
-    result, operations = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    operations = result.operations
     assert [check for check in result.checks if check.verdict == "violated"] == []
     due, responded = column(operations, "due_ns"), column(operations, "answered_ns")
     assert (responded >= 0).all()

@@ -34,6 +34,7 @@ def test_every_request_completes_and_is_linearizable(change, fault):
     workload = Workload(rate=50.0, conflict=50.0, reads=0.4, swaps=0.3)
     settings = {"workload": workload, "duration_s": 3.0, "client_timeout_ms": 600.0, "route": "nearest"}
     world = loaded(protocol, [planned, fault], options=options, **settings)
-    result, table = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     assert {check.verdict for check in result.checks} == {"holds"}
     assert column(table, "answered_ns").min() > 0

@@ -9,7 +9,8 @@ from typing import Any, NamedTuple
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import Result, run_and_check
+from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.nemesis import KINDS, SAFE
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
@@ -22,7 +23,7 @@ NINE = ["us-east-1:3", "us-west-2:3", "eu-west-1:3"]
 class Outcome(NamedTuple):
     setup: Setup
     world: Any
-    result: Result
+    result: Outcome
     table: Any
 
     @property
@@ -44,7 +45,7 @@ def setup_of(protocol: str, options: dict[str, Any] | None = None, **keys: Any) 
 def run(protocol: str, options: dict[str, Any] | None = None, seed: int = 1, **keys: Any) -> Outcome:
     setup = setup_of(protocol, options, **keys)
     world = _OpenWorld(plan_run(setup, "main", setup.entries[0], seed, None).settings)
-    return Outcome(setup, world, *run_and_check("run", world, lambda: False))
+    return Outcome(setup, world, *run_and_check(world))
 
 
 def random_run(seed: int, protocol: str = "") -> Outcome:

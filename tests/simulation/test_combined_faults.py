@@ -22,7 +22,7 @@ TICK_NS = 100_000_000
 def checked(protocol, faults, rate=15.0, **changes):
     settings = {"workload": Workload(rate=rate, conflict=10.0), "client_timeout_ms": 10_000.0}
     world = loaded(protocol, faults, **settings | changes)
-    result, _ = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}
     return world
 

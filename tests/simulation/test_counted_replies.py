@@ -34,7 +34,8 @@ def build(name, *faults, where=None, conflict=0, **changes):
 
 
 def run(*arguments, **changes):
-    result, table = run_and_check("run", build(*arguments, **changes), lambda: False)
+    result = run_and_check(build(*arguments, **changes))
+    table = result.operations
     return result, {check.property: check.verdict for check in result.checks}, table
 
 
@@ -114,7 +115,8 @@ def test_settling_commits_late_writes_and_leaves_the_measurement_alone():
     _, _, undisturbed = run("DirectAcks")
     response_ns = column(undisturbed, "answered_ns")[column(undisturbed, "site") == 1][-3]
     world = build("DirectAcks", f"crash:p0@{response_ns // MS + 1}ms", drain_s=0.0)  # before the leader commits it
-    result, table = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     assert result.checks[-1].verdict == "holds"
     assert (len(result.numbers.elections), len(world.elections)) == (1, 2)
     assert len(world.operations) == len(table)

@@ -11,8 +11,11 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import ALL, FaultImpact, cost, run_trial, trials
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.impact import ALL, cost
+from consensus_bench.measure.outcome import FaultImpact
+from consensus_bench.measure.trial import run_trial
 from consensus_bench.simulation.early_end import end_after_recovery
 from consensus_bench.simulation.world import World
 
@@ -25,7 +28,7 @@ def impact(settle_s: float | None, duration_s: float | None = None, **more: Any)
     [trial] = trials(prepare_failover(data | {"workload": {"rate": 30}, "client_timeout_ms": 1500} | more))
     world = World(replace(trial.settings, duration_s=duration_s or DURATION_S))
     end_after_recovery(world, settle_s)
-    found = cost(world, run_and_check("", world, lambda: False)[1], trial.sites)
+    found = cost(world, run_and_check(world).operations, trial.sites)
     assert found is not None
     return found
 
@@ -48,7 +51,7 @@ def test_every_measurement_is_that_of_a_shorter_run_and_the_downtime_that_of_a_f
 def test_a_leaderless_trial_waits_only_for_a_slowdown_to_be_noticed(fault, ends_early) -> None:
     data = {"sites": SITES, "protocols": ["epaxos"], "seeds": 1, "at": 1.5, "duration": DURATION_S, "settle": 2}
     [trial] = trials(prepare_failover(data | {"faults": [fault], "workload": {"rate": 30}}))
-    early, full = (run_trial(each, lambda: False)[0].cost for each in (trial, replace(trial, settle_s=None)))
+    early, full = (run_trial(each).impact for each in (trial, replace(trial, settle_s=None)))
     assert (early.duration_s < DURATION_S) == ends_early
     assert (early.detect_ms, early.ending) == (full.detect_ms, full.ending)
     for site in SITES:

@@ -10,8 +10,9 @@ from four_sites import setup_with
 from msgspec.structs import replace
 from pinned_values import as_lines, digest
 
-from consensus_bench.experiments.config.run_list import LeadIn, plan
+from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.run import LeadIn
 from consensus_bench.simulation.calls import RecordedWorld
 from consensus_bench.simulation.recorder import Recorder
 from consensus_bench.simulation.world import World
@@ -108,7 +109,8 @@ def planned(changes):
 
 
 def pinned(run):
-    result, table = measure(run)
+    result = measure(run)
+    table = result.operations
     checks = {check.property: f"{check.verdict} ({check.checked})" for check in result.checks}
     numbers = result.numbers
     latencies = {"commit": numbers.commit, "execute": numbers.execute, **numbers.by_kind}

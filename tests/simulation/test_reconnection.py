@@ -17,7 +17,8 @@ from consensus_bench.simulation.workload import Workload
 )
 def test_clients_wait_for_the_restart_and_not_for_their_timeout(protocol: str, workload: Workload) -> None:
     world = loaded(protocol, ["crash:p3@1+0.7"], workload=workload, duration_s=2.5, client_timeout_ms=10_000.0)
-    result, table = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     assert {check.verdict for check in result.checks} == {"holds"}
     assert 0.6e9 < (column(table, "answered_ns") - column(table, "due_ns")).max() < 1.2e9
     assert set(column(table, "site")[column(table, "attempts") > 1]) == {3}

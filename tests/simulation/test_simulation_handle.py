@@ -36,7 +36,7 @@ def process(tmp_path):
 def run(*processes, protocol="raft", **changes):
     """Run a world and require every check to pass, including that all operations drain."""
     world = loaded(protocol, processes=processes, **{"duration_s": 2.0, **changes})
-    result, _ = run_and_check("test", world, lambda: False)
+    result = run_and_check(world)
     assert [check for check in result.checks if check.verdict != "holds"] == []
     return world
 

@@ -133,7 +133,8 @@ def catch_up(
         profile=msgspec.structs.replace(find_profile("m5-large"), **costs), duration_s=25.0,
         options={"snapshot_every": snapshot_every},
     )  # fmt: skip
-    result, table = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     assert all(check.verdict != "violated" for check in result.checks)
     keys = [len(machine.context._store) for machine in world.machines]
     assert keys[4] >= keys[0] - 5

@@ -13,7 +13,7 @@ def test_the_table_is_current():
 
 @pytest.mark.slow
 def test_the_preset_predicts_etcd_at_four_writes_per_fsync():
-    by_kind = measure(etcd_load.run_of(etcd_load.PRESET, 500, 4))[0].numbers.by_kind
+    by_kind = measure(etcd_load.run_of(etcd_load.PRESET, 500, 4)).numbers.by_kind
     for kind in ("write", "read"):
         recorded = etcd_load.means_ms(kind=kind).loc[500, 4]
         mean_ms = by_kind[f"{kind}_execute"].mean_ms

@@ -298,7 +298,7 @@ def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.Monk
 def test_the_documented_maximum_for_large_values_is_that_of_the_model() -> None:
     [row] = (row for row in rows_of(capacity.PAGE) if row[0] == "multi-paxos-4KB")
     search = replace(capacity.search_of(row[0], 1), variant="unbatched")
-    found = Findings(search, lambda run: measure(run)[0]).capacity
+    found = Findings(search, lambda run: measure(run)).capacity
     assert int(row[7].replace(",", "")) == pytest.approx(found.ops, rel=0.05)
     assert int(row[3].replace(",", "")) == pytest.approx(found.ops, rel=ESTIMATE_ERROR), "the bisection"
 

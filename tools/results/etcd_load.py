@@ -19,12 +19,15 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.by_kind import samples_by_kind, summarise_by_kind
-from consensus_bench.experiments.runs.measure import Result, Run, measure, window_of
+from consensus_bench.experiments.metrics.latency import window_of
+from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.live.etcd.binary import Binary, find_etcd
 from consensus_bench.live.etcd.cluster import EtcdCluster
 from consensus_bench.live.etcd.disk import StallableDisk, check_can_stall
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.sandbox import Sandbox
+from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.world_state import Settings
 from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 
@@ -88,7 +91,7 @@ def run_of(protocol: str, fsync_ms: int, load: float) -> Run:
     return plan(prepare(make_scenario(scenario)))[0]
 
 
-def _row(system: str, fsync_ms: int, load: float, result: Result, operations: Any) -> dict[str, Any]:
+def _row(system: str, fsync_ms: int, load: float, result: Outcome, operations: Any) -> dict[str, Any]:
     if result.numbers is None or any(check.verdict != "holds" for check in result.checks):
         raise SystemExit(f"{system} at {load} writes per fsync: {result.checks}")
 

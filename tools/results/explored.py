@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
@@ -24,11 +24,14 @@ from consensus_bench.checking.harness.trace import Trace, read_trace
 from consensus_bench.contract import ChangeMembers, ConfigError, HandOver, Message
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.fields import as_text
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.hashed_code import CHECKERS, hash_modules
 from consensus_bench.experiments.runs.provenance import package_hash
-from consensus_bench.experiments.runs.runner import execute, load_results
-from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.tables import write_csv
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.store import Store
+from consensus_bench.lab.workers import Processes
 from tools.results.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
 from tools.results.pages import RESULTS, ROOT, table
 
@@ -122,7 +125,7 @@ class Record(msgspec.Struct, frozen=True):
 class Task(msgspec.Struct, frozen=True):
     """One mutant to check. ``rule`` describes its bug, and ``guards`` names what the bug breaks, such as "safety".
 
-    ``weight`` and ``urgent`` are scheduling hints for the runner.
+    ``weight`` is for the lab.
     """
 
     spec: str
@@ -133,7 +136,6 @@ class Task(msgspec.Struct, frozen=True):
     settings: dict[str, Any]
     guards: str = "safety"
     weight: float = 1.0
-    urgent: bool = False
 
     @property
     def key(self) -> str:
@@ -176,9 +178,9 @@ def with_frequent_snapshots(settings: dict[str, Any]) -> dict[str, Any]:
     return {name: 1 if name == "snapshot_every" else value for name, value in settings.items()}
 
 
-def check(task: Task, parts: Checkpoints[Record], _stop: Callable[[], bool]) -> None:
-    """Check one mutant and save its record."""
-    parts.save(task.key, from_initial_state(task) or from_prefix(task) or Record())
+def check(store: Store, task: Task) -> Record | None:
+    """Check one mutant."""
+    return store.result(task.key, Record, lambda: from_initial_state(task) or from_prefix(task) or Record())
 
 
 def from_initial_state(task: Task) -> Record | None:
@@ -320,9 +322,9 @@ def update(tasks: Sequence[Task]) -> None:
     for file in sorted([*(ROOT / MUTANTS).glob("[!t]*_mutants.py"), *(ROOT / MUTANTS).glob("executions/*.json")]):
         code.update(file.read_bytes())
     identity = {"kind": "explored mutants", "states": STATES, "near": PREFIX_STATES}
-    with Checkpoints(RESULTS / "runs" / "explored", identity, code.hexdigest(), Record) as parts:
-        execute(list(tasks), parts, check, 0, print_progress)
-        records = load_results(list(tasks), parts)
+    folder = OutputFolder("explored", identity, {"sha256": code.hexdigest()}, RESULTS / "runs" / "explored")
+    with folder.opened() as store, Lab(store, Processes(), print_progress) as lab:
+        records = {task.key: record for task, record in lab.plan(check, tasks).as_finished() if record}
     rows = {f"{row['protocol']}-{row['mutant']}": row for row in read_csv(FOLDER / "mutants.csv")}
     rows |= {task.key: row_of(task, records[task.key]) for task in tasks}
     write_csv(

@@ -22,9 +22,10 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import run_trial, trials
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, column, latencies_ns, measured, throughput
-from consensus_bench.experiments.runs.measure import measure, window_of
+from consensus_bench.experiments.failover.trial import trials
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, column, latencies_ns, measured, throughput, window_of
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.trial import run_trial
 from tools.results.pages import RESULTS, ROOT, replace_block, table
 
 FOLDER: Final = RESULTS / "hashicorp"
@@ -150,9 +151,9 @@ def _failover(case: Case, scenario: dict[str, Any], runs: int) -> Figures:
     timing = {"warmup": 1.0, "at": at_s, "duration": at_s + 2 + 7 * timeout_s}
     samples_ms = []
     for trial in trials(prepare_failover({**scenario, **timing, "faults": [case.fault], "seeds": runs})):
-        result, _ = run_trial(trial, lambda: False)
-        assert result.cost is not None, result.verdict
-        samples_ms.append(max(downtime_of(result.cost.outages[site]) for site in trial.sites[1:]))
+        result = run_trial(trial)
+        assert result.impact is not None, result.verdict
+        samples_ms.append(max(downtime_of(result.impact.outages[site]) for site in trial.sites[1:]))
     return _downtimes(samples_ms)
 
 
@@ -162,7 +163,8 @@ def _steady(case: Case, scenario: dict[str, Any], runs: int) -> Figures:
     samples = []
     for seed in range(1, runs + 1):
         run = plan(prepare(make_scenario({**scenario, **timing, "seeds": [seed]})))[0]
-        result, operations = measure(run)
+        result = measure(run)
+        operations = result.operations
         assert not result.violated, result
         if case.clients:
             return {"throughput": throughput(operations, window_of(run.settings))}

@@ -18,8 +18,9 @@ from consensus_bench.experiments.elections.backoff import (
     summary,
     tail_bound,
 )
-from consensus_bench.experiments.runs.runner import cores
-from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.tables import write_csv
+from consensus_bench.lab.cpu_limit import cores
 from consensus_bench.report.backoff import MAX_BALLOTS, draw_backoff
 from consensus_bench.simulation.network import parse_jitter
 from consensus_bench.topology import load_topology

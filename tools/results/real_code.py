@@ -15,11 +15,13 @@ from consensus_bench.experiments.comparison.causes import GIVEN
 from consensus_bench.experiments.comparison.heavy_load import HEAVY_LOAD
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import Run, plan
+from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.metrics.latency import window_of
 from consensus_bench.experiments.metrics.weighted import weighted_over_runs
-from consensus_bench.experiments.runs.measure import measure, window_of
-from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.folder.tables import write_csv
+from consensus_bench.measure.run import Run
 from tools.results.pages import RESULTS, table
 
 FILE: Final = RESULTS / "real-code/latency.csv"
@@ -43,7 +45,8 @@ def _runs() -> Iterator[tuple[str, Run]]:
 def _simulate(file: Path) -> None:
     rows = []
     for name, run in _runs():
-        result, operations = measure(run)
+        result = measure(run)
+        operations = result.operations
         if result.numbers is None:
             raise RuntimeError(f"{run.key} failed a check")
         ms = weighted_over_runs([(operations, window_of(run.settings))], run.shares)

@@ -49,7 +49,7 @@ def capacities(**scenario: Any) -> dict[str, int]:
     setup = prepare(make_scenario(scenario))
     estimates = {}
     for entry in setup.entries:
-        capacity = Findings(Search(setup, entry, 1, "unbatched"), lambda run: measure(run)[0]).capacity
+        capacity = Findings(Search(setup, entry, 1, "unbatched"), lambda run: measure(run)).capacity
         if capacity is None or capacity.resource == NOT_SATURATED:
             raise RuntimeError(f"{entry.label}: the capacity search failed a check or did not reach saturation")
         estimates[entry.label] = round(float(f"{capacity.ops:.2g}"))

@@ -14,7 +14,7 @@ A mutant of lease reads runs only the scenarios with lease reads of a default so
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from hashlib import sha256
 from itertools import islice
@@ -33,11 +33,14 @@ from consensus_bench.checking.soak.schedules import campaign
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.registry import make_options
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.hashed_code import CHECKERS, hash_modules
 from consensus_bench.experiments.runs.provenance import code_hash
-from consensus_bench.experiments.runs.runner import execute, load_results
-from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.tables import write_csv
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.store import Store
+from consensus_bench.lab.workers import Processes
 from tools.results.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
 from tools.results.pages import RESULTS, ROOT, table
 
@@ -104,7 +107,7 @@ class Task(msgspec.Struct, frozen=True):
     """One mutant to test, or the correct protocol as a control if ``name`` is empty.
 
     ``rule`` describes the mutant's bug, and ``guards`` names what the bug breaks, such as "safety". ``killed_by`` names
-    a unit test that detects the mutant. ``weight`` and ``urgent`` are scheduling hints for the runner.
+    a unit test that detects the mutant. ``weight`` is for the lab.
     """
 
     spec: str
@@ -118,7 +121,6 @@ class Task(msgspec.Struct, frozen=True):
     runs: int
     scenarios: int = SCENARIOS
     weight: float = 1.0
-    urgent: bool = False
 
     @property
     def key(self) -> str:
@@ -173,10 +175,13 @@ def _sizes(mutant: type[Replica]) -> tuple[int, ...]:
     return tuple(found)
 
 
-def check(task: Task, parts: Checkpoints[Record], _stop: Callable[[], bool]) -> None:
-    """Test one mutant and save its record."""
-    found = in_lease_scenarios(task) if task.guards == LEASES else in_schedules(task) or in_scenarios(task)
-    parts.save(task.key, found or Record())
+def check(store: Store, task: Task) -> Record | None:
+    """Test one mutant."""
+    return store.result(task.key, Record, lambda: _first_violation(task) or Record())
+
+
+def _first_violation(task: Task) -> Record | None:
+    return in_lease_scenarios(task) if task.guards == LEASES else in_schedules(task) or in_scenarios(task)
 
 
 def in_lease_scenarios(task: Task) -> Record | None:
@@ -298,21 +303,20 @@ def update(tasks: list[Task]) -> bool:
     path = FOLDER / "track_record.csv"
     rows = {f"{row['protocol']}-{row['mutant']}": row for row in read_csv(path)}
     killed = {key for key, row in rows.items() if row["runs_needed"]}  # these go first: survivors take longest
-    tasks = [msgspec.structs.replace(task, urgent=task.key in killed) for task in tasks]
+    tasks = [msgspec.structs.replace(task, weight=2.0 if task.key in killed else 1.0) for task in tasks]
     code = sha256(hash_modules(CHECKERS, code_hash(prepare(draw("raft", 1)))).encode())
     for file in sorted((ROOT / MUTANTS).glob("*_mutants.py")):
         code.update(file.read_bytes())
     identity = {"kind": "mutation score", "runs": RUNS}
-    with Checkpoints(RESULTS / "runs" / "track-record", identity, code.hexdigest(), Record) as parts:
-        execute(tasks, parts, check, 0, print_progress)
-        records = load_results(tasks, parts)
+    folder = OutputFolder("track-record", identity, {"sha256": code.hexdigest()}, RESULTS / "runs" / "track-record")
+    with folder.opened() as store, Lab(store, Processes(), print_progress) as lab:
+        records = {task.key: record for task, record in lab.plan(check, tasks).as_finished() if record}
         controls: dict[str, Task] = {}
         # Mutants with the same options share a control. Sorting gives it the run count of the hardest one to kill.
         for task in sorted(tasks, key=lambda task: records[task.key].runs):
             controls[task.control().key] = task.control(records[task.key].runs)
-        execute(list(controls.values()), parts, check, 0, print_progress)
-        saved = load_results(list(controls.values()), parts)
-        records |= {shared: saved[control.key] for shared, control in controls.items()}
+        found = lab.map(check, list(controls.values()))
+        records |= {shared: record for shared, record in zip(controls, found, strict=True) if record}
     rows |= {task.key: row_of(task, records) for task in tasks}
     write_csv(path, COLUMNS, [list(rows[task.key].values()) for task in all_tasks() if task.key in rows])
     return all(passes(task, records) for task in tasks)

@@ -12,7 +12,7 @@ from consensus_bench.checking.attacks.scheduled import Scheduled
 from consensus_bench.checking.harness.execution import Execution
 from consensus_bench.checking.harness.trace import Trace, Violation
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.experiments.runs.pool import in_order
+from consensus_bench.lab.pool import in_order
 
 ATTACKS: Final[dict[str, Attack]] = {
     attack.name: attack

@@ -16,7 +16,8 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import run_settings
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario_of
 from consensus_bench.experiments.metrics.latency import NS_PER_S, column
-from consensus_bench.experiments.runs.measure import ANSWERED, Result, run_and_check
+from consensus_bench.experiments.runs.measure import ANSWERED, run_and_check
+from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
@@ -86,10 +87,11 @@ class Simulated(msgspec.Struct, frozen=True, kw_only=True):
         settings = run_settings(setup, setup.entries[0], seed, scenario.workload, scenario.duration, scenario.warmup)
         affected = msgspec.structs.replace(settings, faults=parse_faults(list(faults)))
         world = World(affected)
-        result, table = run_and_check(f"{self.protocol}-{seed}", world, lambda: False)
+        result = run_and_check(world)
+        table = result.operations
         return self._finding(result, table, len(world.elections))
 
-    def _finding(self, result: Result, table: Any, elections: int) -> Finding:
+    def _finding(self, result: Outcome, table: Any, elections: int) -> Finding:
         violated = [check for check in result.checks if check.verdict == "violated"]
         if violated:
             return Finding(verdict=SAFETY, violated=violated[0].property, detail=violated[0].explanation)

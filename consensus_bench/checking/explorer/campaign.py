@@ -18,8 +18,8 @@ from consensus_bench.checking.explorer.search import Search
 from consensus_bench.checking.explorer.walks import Plan, random_walks
 from consensus_bench.checking.harness.trace import Trace
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.experiments.runs.pool import cancelled, in_processes
-from consensus_bench.experiments.runs.runner import pool_size
+from consensus_bench.lab.cpu_limit import pool_size
+from consensus_bench.lab.pool import cancelled, in_processes
 
 Extent = Literal["closed", "depth bound", "state bound", "64 bits are full", "interrupted", "violated", "random walks"]
 EXTENT_LABELS = {"64 bits are full": "the state encoding exceeded 64 bits"}

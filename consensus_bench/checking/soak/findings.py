@@ -13,18 +13,19 @@ from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.tables import write_findings
 from consensus_bench.contract.output import publish
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.runs.checkpoints import MANIFEST, Checkpoints
+from consensus_bench.folder.manifest_file import MANIFEST
+from consensus_bench.lab.output_folder import OutputFolder
 
 if TYPE_CHECKING:
     from consensus_bench.checking.soak.campaign import Soak
 
 
 class Findings:
-    """The finished seeds of ``soak``. ``parts`` must be staged. ``on_violation`` is called once with each failure."""
+    """The finished seeds of ``soak``. ``on_violation`` is called once with each failure."""
 
-    def __init__(self, soak: Soak, parts: Checkpoints[Verdict], on_violation: Callable[[Failure], None]) -> None:
-        self.folder = parts.path.parent
-        self._stage = parts.folder
+    def __init__(self, soak: Soak, output: OutputFolder, on_violation: Callable[[Failure], None]) -> None:
+        self.folder = output.path
+        self._stage = output.stage
         self._soak = soak
         self._on_violation = on_violation
         self._verdicts: dict[int, Verdict] = {}

@@ -28,7 +28,8 @@ from consensus_bench.contract.text import Explained
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.measure import ANSWERED, Result, run_and_check
+from consensus_bench.experiments.runs.measure import ANSWERED, run_and_check
+from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.recorder import Recorded, Recorder
@@ -101,7 +102,8 @@ def run_scenario(
     world = _world(scenario, run.settings)
     if activity:
         activity.begin(f"scenario {scenario.name}", world)
-    result, table = run_and_check(run.key, world, stop)
+    result = run_and_check(world, stop)
+    table = result.operations
     return _verdict(scenario, world, result, table)
 
 
@@ -131,7 +133,8 @@ def record(scenario: Scenario) -> Recording:
     [run] = plan(setup)
     world = _world(scenario, run.settings)
     recorder = Recorder(world)
-    result, table = run_and_check(run.key, world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     verdict = _verdict(scenario, world, result, table)
     faults = [(fault.start_ns, fault.end_ns, fault.kind, fault.target) for fault in world.fault_log]
     found = Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns)
@@ -153,11 +156,11 @@ def _check_sites(scenario: Scenario, world: SoakWorld, table: Table) -> Check:
     if control is None:
         return check_healthy_sites(scenario, world, table)
     [run] = plan(prepare(control))
-    _, dead = run_and_check(run.key, World(run.settings), lambda: False)
+    dead = run_and_check(World(run.settings)).operations
     return check_bad_replica(scenario, world, table, dead)
 
 
-def _verdict(scenario: Scenario, world: SoakWorld, result: Result, table: Table) -> Verdict:
+def _verdict(scenario: Scenario, world: SoakWorld, result: Outcome, table: Table) -> Verdict:
     effective = {fault.line for fault in world.fault_log if fault.outcome != NO_EFFECT}
     faults = [fault for fault in world.settings.faults if fault_line(fault) in effective]
     settings = msgspec.structs.asdict(world.options)

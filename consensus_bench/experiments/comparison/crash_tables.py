@@ -1,20 +1,20 @@
-"""Writes the tables of the closed-loop crash trials of ``compare``: each site's outage, and throughput over time."""
+"""Makes the tables of the closed-loop crash trials of ``compare``: each site's outage, and throughput over time."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.comparison.crash_measures import ObservedCrash, timed_operations
-from consensus_bench.experiments.comparison.leader_crash import BEFORE_S, RECOVERIES, metric_of
+from consensus_bench.experiments.comparison.leader_crash import BEFORE_S, RECOVERIES
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.run_list import Run
-from consensus_bench.experiments.failover.trial import FaultImpact, cost
-from consensus_bench.experiments.metrics.latency import NS_PER_S, column
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import Result, window_of
-from consensus_bench.experiments.runs.tables import ALL, Row, write_csv
+from consensus_bench.experiments.metrics.latency import NS_PER_S, column, window_of
+from consensus_bench.experiments.runs.tables import ALL, Row
+from consensus_bench.folder.tables import Csv, Tables
+from consensus_bench.measure.impact import cost
+from consensus_bench.measure.outcome import FaultImpact, Finished
+from consensus_bench.measure.run import Run
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
@@ -26,22 +26,21 @@ BIN_S: Final = 0.25
 _CRASHED_SITE: Final = RECOVERIES[1]
 
 
-def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Result], parts: Checkpoints[Result]) -> None:
-    """Write the tables of the finished trials, except those that violated a property.
+def crash_tables(setup: Setup, finished: Finished) -> Tables:
+    """Return the tables of the finished trials, except those that violated a property.
 
     Downtime is infinite if the outage outlasted the trial or the protocol raised an exception.
     """
     rows: list[Row] = []
     timelines: dict[str, list[list[int]]] = {}
-    for run in runs:
-        result = results.get(run.key)
-        if result is None or result.violated or metric_of(run) != _CRASHED_SITE:
+    for run, result in finished:
+        if result.violated or run.row != _CRASHED_SITE:
             continue
         if result.numbers is None:  # the protocol raised an exception, perhaps because it cannot handle a crash
             rows += [(run.protocol, run.seed, site, math.inf, None, None, None) for site in (*setup.client_sites, ALL)]
             continue
 
-        table = timed_operations(setup, parts.table(run.key))
+        table = timed_operations(setup, result.operations)
         observed = ObservedCrash.of(run, result.numbers)
         impact = cost(observed, table, setup.client_sites)
         if impact is None:
@@ -51,8 +50,7 @@ def write_crashes(setup: Setup, runs: Sequence[Run], results: Mapping[str, Resul
         counts = _responses_per_bin(table, impact.fault_ns, window_of(observed.settings).end_ns)
         timelines.setdefault(run.protocol, []).append(counts)
 
-    write_csv(parts.folder / "crash.csv", CRASH, rows)
-    write_csv(parts.folder / "crash_timeline.csv", CRASH_TIMELINE, _timeline_rows(timelines))
+    return {"crash.csv": Csv(CRASH, rows), "crash_timeline.csv": Csv(CRASH_TIMELINE, _timeline_rows(timelines))}
 
 
 def _crash_rows(run: Run, impact: FaultImpact) -> Iterator[Row]:

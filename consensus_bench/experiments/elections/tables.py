@@ -1,4 +1,4 @@
-"""Writes and reads the tables of an election experiment."""
+"""Makes and reads the tables of an election experiment."""
 
 from __future__ import annotations
 
@@ -10,19 +10,21 @@ from typing import Any, Final
 from consensus_bench.contract.registry import display_name
 from consensus_bench.experiments.metrics.definition import FAILURES, TIME_UNTIL
 from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import Measurements
-from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.folder.tables import Csv, Tables
 
 QUANTILES: Final = (0.1, 0.5, 0.9, 0.99, 0.999)
 TIMES: Final = ("mean_ms", "min_ms", "p10_ms", "p50_ms", "p90_ms", "p99_ms", "p999_ms", "max_ms")
 """The times in ``summary``, under the names that limits and studies use."""
 
 
-def write_elections(folder: Path, elect_ms: Sequence[float | None]) -> None:
-    """Write ``elections.csv`` and ``quantiles.csv``."""
-    write_csv(folder / "elections.csv", ("trial", "elect_ms"), list(enumerate(elect_ms)))
-    write_csv(folder / "quantiles.csv", ("statistic", "elect_ms"), list(summary(elect_ms).items()))
+def election_tables(elect_ms: Sequence[float | None]) -> Tables:
+    """Return ``elections.csv`` and ``quantiles.csv``."""
+    return {
+        "elections.csv": Csv(("trial", "elect_ms"), enumerate(elect_ms)),
+        "quantiles.csv": Csv(("statistic", "elect_ms"), summary(elect_ms).items()),
+    }
 
 
 def read_elections(folder: Path) -> list[float | None]:

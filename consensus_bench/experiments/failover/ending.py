@@ -15,9 +15,16 @@ from consensus_bench.experiments.metrics.end_state import (
     end_state,
     latency_trend,
 )
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, due_within, throughput
+from consensus_bench.experiments.metrics.latency import (
+    NS_PER_MS,
+    NS_PER_S,
+    Window,
+    column,
+    due_within,
+    throughput,
+    window_of,
+)
 from consensus_bench.experiments.metrics.outage import Outage
-from consensus_bench.experiments.runs.measure import window_of
 from consensus_bench.simulation.faults.effects import NO_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import Fault, Flapping
 from consensus_bench.simulation.faults.parsing import fault_line

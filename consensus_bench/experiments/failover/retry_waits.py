@@ -13,10 +13,11 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ns
 from consensus_bench.experiments.failover.downtime import downtime_of
-from consensus_bench.experiments.failover.trial import FaultImpact, Trial, TrialResult, run_trial, site_gaps, world_of
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import collector_paused, run_and_check, violation_in_repeat
+from consensus_bench.experiments.runs.measure import run_and_check, violation_in_repeat
+from consensus_bench.measure.outcome import FaultImpact, Outcome
+from consensus_bench.measure.run import Run
+from consensus_bench.measure.trial import site_gaps, world_of
 
 if TYPE_CHECKING:
     from consensus_bench.simulation.clock import ProcessGenerator
@@ -26,60 +27,52 @@ _USUAL_MS: Final = 200.0
 """The usual client timeout of a repeated trial. Slow operations get a longer one."""
 
 
-@collector_paused()
-def do_repeated_trial(trial: Trial, parts: Checkpoints[TrialResult], stop: Callable[[], bool]) -> None:
-    """Like ``do_trial``, followed by ``with_retry_waits``."""
-    result, table = run_trial(trial, stop)
-    result = with_retry_waits(trial, result, stop)
-    parts.save(trial.key, result, None if result.verdict.violated else table)
-
-
-def with_retry_waits(trial: Trial, result: TrialResult, stop: Callable[[], bool]) -> TrialResult:
-    """Add how much sooner each site recovers in the repeat. A violation in the repeat becomes the trial's result."""
-    impact = result.cost
+def with_retry_waits(trial: Run, outcome: Outcome, stop: Callable[[], bool] = bool) -> Outcome:
+    """Add how much sooner each site recovers in the repeat. A violation in the repeat becomes the trial's outcome."""
+    impact = outcome.impact
     if impact is None or impact.overloaded or _adds_nothing(trial, impact):
-        return result
+        return outcome
     timeout_ms = _short_timeout_ms(trial, impact)
     sites = [site for site in trial.sites if timeout_ms < _downtime_ms(trial, impact, site) < math.inf]
     if not sites or timeout_ms >= trial.settings.client_timeout_ms:
-        return result
+        return outcome
 
     world = world_of(trial)
     world.stop_ns = _end_ns(trial, impact, sites)
     world.settings = replace(world.settings, duration_s=world.stop_ns / NS_PER_S, drain_s=0.0)
     world.env.spawn(_shorten_timeout(world, impact.fault_ns, timeout_ms))
-    verdict, table = run_and_check(trial.key, world, stop)
-    if verdict.violated:
-        return TrialResult(violation_in_repeat(verdict, f"a client timeout of {timeout_ms:.0f} ms"), None)
+    repeat = run_and_check(world, stop)
+    if repeat.violated:
+        return violation_in_repeat(repeat, f"a client timeout of {timeout_ms:.0f} ms")
 
-    gaps = site_gaps(trial, world, table, impact.fault_ns)
+    gaps = site_gaps(trial, world, repeat.operations, impact.fault_ns)
     waits_ms = {}
     for site in sites:
         saved_ms = (len(range(*impact.gaps_ns[site])) - len(gaps[site])) / NS_PER_MS
         has_ended = gaps[site].stop < world.stop_ns
         waits_ms[site] = saved_ms if has_ended else min(saved_ms, 0.0)
-    return replace(result, cost=replace(impact, retry_wait_ms=waits_ms))
+    return replace(outcome, impact=replace(impact, retry_wait_ms=waits_ms))
 
 
-def _adds_nothing(trial: Trial, impact: FaultImpact) -> bool:
+def _adds_nothing(trial: Run, impact: FaultImpact) -> bool:
     """The first trials show the usual wait. A later one matters only if a client at a surviving site had to retry."""
     surviving = [site for site in trial.sites if site not in impact.fault_sites]
     return trial.is_extra and not any(impact.outages[site].retried for site in surviving or trial.sites)
 
 
-def _short_timeout_ms(trial: Trial, impact: FaultImpact) -> float:
+def _short_timeout_ms(trial: Run, impact: FaultImpact) -> float:
     """Return a timeout that ordinary operations do not reach, unless it would be too close to the trial's own."""
     latency_ms = max(outage.write_before_ms or outage.before_ms or 0.0 for outage in impact.outages.values())
     low_ms, high_ms = sorted((2 * latency_ms, trial.settings.client_timeout_ms / 3))
     return min(max(_USUAL_MS, low_ms), high_ms)
 
 
-def _downtime_ms(trial: Trial, impact: FaultImpact, site: str) -> float:
+def _downtime_ms(trial: Run, impact: FaultImpact, site: str) -> float:
     outage = impact.outages[site]
     return (trial.only_writes and outage.write_downtime_ms) or downtime_of(outage)
 
 
-def _end_ns(trial: Trial, impact: FaultImpact, sites: list[str]) -> int:
+def _end_ns(trial: Run, impact: FaultImpact, sites: list[str]) -> int:
     """A single crash or pause has one outage. Under other faults, the repeat's longest gap may come at any time."""
     settings = trial.settings
     end_ns = round((impact.duration_s or settings.duration_s) * NS_PER_S)

@@ -13,13 +13,15 @@ from consensus_bench.experiments.config.scenario import merged
 from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import Trial, TrialResult, trials
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.placement.conditions import Conditions
 from consensus_bench.experiments.placement.results import TRIALS
 from consensus_bench.experiments.placement.simulate import crashing, results_of, scenario_of
 from consensus_bench.experiments.placement.system_settings import SystemDowntime, SystemSettings
-from consensus_bench.experiments.runs.runner import Progress
+from consensus_bench.lab.lab import Progress
+from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, majority
@@ -101,7 +103,7 @@ def worst_region_loss(
     return worst, msgspec.structs.replace(found[worst], violated=tuple(violated))
 
 
-def _executed(planned: Mapping[str, list[Trial]], progress: Progress, jobs: int) -> dict[str, SystemDowntime]:
+def _executed(planned: Mapping[str, list[Run]], progress: Progress, jobs: int) -> dict[str, SystemDowntime]:
     results = results_of(planned.values(), progress, jobs)
     return {name: _downtime([results[trial.key] for trial in group]) for name, group in planned.items()}
 
@@ -113,7 +115,7 @@ def _trials(
     lost: Sequence[str],
     count: int,
     clients: Clients,
-) -> list[Trial]:
+) -> list[Run]:
     """Crash the voters ``lost``, with clients beside each other one. No system has witnesses or preferred leaders."""
     assert conditions.system is not None
     voters = msgspec.structs.replace(
@@ -141,11 +143,11 @@ def _trials(
     if list(lost) == [voters.leader]:
         return found
     ids = [voters.replicas.index(site) for site in lost]
-    return [msgspec.structs.replace(crashing(each, lost[0], ids), key=f"{ids[0]}-{each.key}") for each in found]
+    return [crashing(each, lost[0], ids) for each in found]
 
 
-def _downtime(results: Sequence[TrialResult]) -> SystemDowntime:
-    samples_ms = [max(map(downtime_of, each.cost.outages.values())) if each.cost else math.inf for each in results]
+def _downtime(results: Sequence[Outcome]) -> SystemDowntime:
+    samples_ms = [max(map(downtime_of, each.impact.outages.values())) if each.impact else math.inf for each in results]
     samples_ms.sort()
-    violated = {check.property for each in results for check in each.verdict.checks if check.verdict == "violated"}
+    violated = {check.property for each in results for check in each.checks if check.verdict == "violated"}
     return SystemDowntime(quantile(samples_ms, 0.5), quantile(samples_ms, 0.9), len(results), tuple(sorted(violated)))

@@ -10,7 +10,7 @@ from consensus_bench.contract.input_records import INDEX, at_place, read_records
 from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.input_names import Input, inputs_in
 from consensus_bench.experiments.config.saved_inputs import saved_checksum
-from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.inputs.workloads.records import recorded_trace
 from consensus_bench.inputs.workloads.trace_file import NO_SIZE, TraceFile
 from consensus_bench.simulation.operations import KINDS

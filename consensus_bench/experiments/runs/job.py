@@ -1,26 +1,25 @@
-"""Planned experiments, and the steps of running one that all kinds share."""
+"""Planned experiments, and the folder of one that has a scenario."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, TypeAlias
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import NamedTuple, TypeAlias
 
-from consensus_bench.contract.phases import phase
 from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.ignored import ignored_settings, warn_of
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.scenario import scenario_toml
-from consensus_bench.experiments.runs.checkpoints import Checkpoints, R
+from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
 from consensus_bench.experiments.runs.etcd_database import warn_of_database
 from consensus_bench.experiments.runs.limits import Limit, LimitCaveats
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, result_in
 from consensus_bench.experiments.runs.provenance import code_state
-from consensus_bench.experiments.runs.run_folder import Done, run_in_folder
-from consensus_bench.experiments.runs.runner import Progress, T, Work, execute
 from consensus_bench.experiments.runs.used_inputs import UsedInputs
-
-Notify: TypeAlias = Callable[[str], None] | None
-"""Receives messages about the size of an experiment."""
+from consensus_bench.folder.tables import Results, Tables
+from consensus_bench.lab.conduct import conduct
+from consensus_bench.lab.lab import Lab, Notify, Progress, silent
+from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.workers import Processes
 
 
 class Job(NamedTuple):
@@ -36,59 +35,23 @@ class Job(NamedTuple):
     """Whether other processes may contribute runs to the folder."""
 
 
-def run_tasks(
-    batches: Iterable[list[T]],
-    work: Work[T, Checkpoints[R]],
-    jobs: int,
-    progress: Progress,
-    write: Callable[[Checkpoints[R]], Done],
-    parts: Checkpoints[R],
-    all_tasks: Callable[[], list[T]] | None = None,
-) -> Done:
-    """Execute the unfinished tasks of each batch, then ``write`` the tables of the finished ones, also after Ctrl-C.
-
-    A generator of ``batches`` can plan each batch from the results of the previous ones. An interrupted experiment
-    counts tasks, like its progress bar: those of ``all_tasks``, or else of the last batch.
-    """
-    tasks: list[T] = []
-    try:
-        for tasks in batches:
-            execute(tasks, parts, work, jobs, progress)
-    except KeyboardInterrupt:
-        if all_tasks:
-            tasks = all_tasks()
-        return as_interrupted(write(parts), tasks, parts)
-
-    with phase("writing the tables"):
-        return write(parts)
-
-
-def as_interrupted(done: Done, tasks: list[T], parts: Checkpoints[R]) -> Done:
-    """Mark ``done`` as interrupted, and count how many of the ``tasks`` are finished."""
-    finished = sum(parts.holds(task) for task in tasks)
-    return done._replace(runs=finished, planned=len(tasks), interrupted=True)
+Experiment: TypeAlias = Callable[[Setup, Lab], Results | None]
+"""Asks the lab for runs and returns their tables, or None if a closed lab has too few."""
 
 
 def run_scenario(
-    setup: Setup,
-    result_type: type[R],
-    do: Callable[[Checkpoints[R]], Done],
-    files: Sequence[str],
-    extra_keys: Mapping[str, Any] | None = None,
+    experiment: Experiment, setup: Setup, files: Sequence[str], progress: Progress = silent, notify: Notify = None
 ) -> RunOutcome:
-    """Call ``run_in_folder`` for a scenario, and save the scenario with any ``extra_keys`` in the folder."""
+    """Run or resume ``experiment`` in the scenario's folder, which may get the ``files``."""
     scenario = setup.scenario
-    identity = scenario.identity()
     warn_of(ignored_settings(setup).values())
     warn_of_database(setup)
 
-    def save_and_do(parts: Checkpoints[R]) -> Done:
-        saved = {**(extra_keys or {}), **with_chosen(scenario)}
-        (parts.folder / SCENARIO_FILE).write_text(scenario_toml(saved), encoding="utf-8")
-        return do(parts)
-
-    code = code_state(setup)
-    found = run_in_folder(
-        scenario.name, identity, code, result_type, save_and_do, scenario.out, files, UsedInputs.of(setup)
+    kind = {} if type(scenario) is Scenario else {"kind": scenario.command}
+    saved: Tables = {SCENARIO_FILE: scenario_toml(kind | with_chosen(scenario))}
+    inputs = UsedInputs.of(setup)
+    folder = OutputFolder(
+        scenario.name, scenario.identity(), code_state(setup), scenario.out, files, saved=saved, inputs=inputs
     )
-    return result_in(found)
+    workers = Processes(scenario.jobs)
+    return result_in(conduct(partial(experiment, setup), folder, workers, progress, notify, folder.draft))

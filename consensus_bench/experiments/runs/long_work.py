@@ -16,10 +16,11 @@ from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.metrics.intervals import MIN_RUNS
-from consensus_bench.experiments.runs.job import Notify
 from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.runner import Store, Task, pool_size
 from consensus_bench.fast.loader import engine_name
+from consensus_bench.lab.cpu_limit import pool_size
+from consensus_bench.lab.lab import Lab, Notify
+from consensus_bench.measure.run import Run
 
 LONG_S: Final = 120
 """Work that takes this long is worth advice on how to shorten it."""
@@ -30,18 +31,19 @@ _WITH_ANALYSIS: Final = 1.2
 """The tables and the report add about a fifth to the time of the runs."""
 
 
-def announce_runs(notify: Notify, setup: Setup, tasks: Sequence[Task], parts: Store) -> None:
-    """Like ``announce``, for those ``tasks`` that are missing from ``parts``. Their weights count operations."""
-    if notify is None:
+def announce_runs(lab: Lab, setup: Setup, likely: Sequence[Run] = ()) -> None:
+    """Like ``announce``, for the lab's unfinished tasks and the ``likely`` further runs. Weights count operations."""
+    if lab.notify is None:
         return
     jobs = setup.scenario.jobs
-    operations = [task.weight for task in tasks if not parts.holds(task)]
+    stored = lab.store.closed()
+    operations = [task.weight for task in (*lab.unfinished, *(run for run in likely if not stored.outcome(run)))]
     if _estimated_s(operations, _SLOW_OPERATION_S, jobs) < LONG_S:
         return
 
     _seconds_per_operation(setup, setup.entries[0], 20)  # so that imports do not distort the timings
     each_s = fmean(_seconds_per_operation(setup, entry, _SAMPLE_OPERATIONS) for entry in setup.entries)
-    announce(notify, operations, _WITH_ANALYSIS * each_s, jobs, _shorter_flags(setup.scenario))
+    announce(lab.notify, operations, _WITH_ANALYSIS * each_s, jobs, _shorter_flags(setup.scenario))
 
 
 def announce(notify: Notify, weights: Sequence[float], each_s: float, jobs: int, flags: Sequence[str]) -> None:

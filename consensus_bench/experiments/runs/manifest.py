@@ -17,14 +17,16 @@ from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.ignored import for_manifest, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.roles import combined, why_missing
-from consensus_bench.experiments.config.run_list import Run, conflict_levels, load_levels
+from consensus_bench.experiments.config.run_list import conflict_levels, load_levels
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.trial_length import lasts
+from consensus_bench.experiments.metrics.latency import window_of
 from consensus_bench.experiments.metrics.plausibility import jitter_cv
 from consensus_bench.experiments.runs.etcd_database import warn_of_database
-from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.provenance import trace_manifest
-from consensus_bench.experiments.runs.run_folder import RunFolder
+from consensus_bench.lab.conduct import RunFolder
+from consensus_bench.measure.outcome import Finished, passed
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.effects import Diagnosis
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.topology import Topology
@@ -70,36 +72,37 @@ def result_in(found: RunFolder) -> RunOutcome:
 
 
 def manifest_of(
-    setup: Setup, runs: list[Run], results: dict[str, Result], command: Callable[[Scenario], str]
+    setup: Setup, finished: Finished, command: Callable[[Scenario], str], of_variants: Finished = ()
 ) -> dict[str, Any]:
     """Return the settings, violations and undecided checks. ``command`` formats a scenario as a command line."""
+    manifest: dict[str, Any] = {
+        "command": command(setup.scenario),
+        **failed_checks(setup, finished, command),
+        "leaders": _leaders(setup, finished),
+    }
+    leader_shares = _leader_shares(setup, finished)
+    if leader_shares:
+        manifest["leader_shares"] = leader_shares
+    manifest |= manifest_settings(setup, [numbers.diagnosis for _, numbers in passed([*finished, *of_variants])])
+
+    levels = {run.level for run, _ in finished if run.purpose == "load" and run.level}
+    manifest["load_levels"] = sorted(levels) if levels else None
+    return manifest
+
+
+def failed_checks(setup: Setup, finished: Finished, command: Callable[[Scenario], str]) -> dict[str, list[Any]]:
+    """Return the entries "violations" and "undecided"."""
     violations = []
     undecided = []
-    for run in runs:
-        if run.key not in results:
-            continue
+    for run, outcome in finished:
         purpose = run.purpose if run.level is None else f"{run.purpose} {run.level:g}"
-        for check in results[run.key].checks:
+        for check in outcome.checks:
             if check.verdict == "violated":
                 replay = _replay(setup, run, command)
                 violations.append(Violation(run.protocol, run.seed, purpose, check.property, check.detail, replay))
             elif check.verdict == "not decided":
                 undecided.append(f"{run.protocol}, seed {run.seed}, {purpose}: {check.property}: {check.detail}")
-
-    manifest: dict[str, Any] = {
-        "command": command(setup.scenario),
-        "violations": violations,
-        "undecided": undecided,
-        "leaders": _leaders(setup, runs, results),
-    }
-    leader_shares = _leader_shares(setup, runs, results)
-    if leader_shares:
-        manifest["leader_shares"] = leader_shares
-    manifest |= manifest_settings(setup, [each.numbers.diagnosis for each in results.values() if each.numbers])
-
-    levels = {run.level for run in runs if run.purpose == "load" and run.level}
-    manifest["load_levels"] = sorted(levels) if levels else None
-    return manifest
+    return {"violations": violations, "undecided": undecided}
 
 
 def single_run_scenario(setup: Setup, label: str, seed: int) -> Scenario:
@@ -119,15 +122,14 @@ def _replay(setup: Setup, run: Run, command: Callable[[Scenario], str]) -> str:
     return replay_command(scenario, scenario.protocols[0], run)
 
 
-def _leaders(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[str, str | None]:
+def _leaders(setup: Setup, finished: Finished) -> dict[str, str | None]:
     """Return the site of each protocol's leader, or None unless exactly one replica ever led.
 
-    Only runs with the same purpose as ``runs[0]`` count. In a comparison, that excludes sweeps and crash trials.
+    Only runs with the same purpose as the first count. In a comparison, that excludes sweeps and crash trials.
     """
     seen: dict[str, set[int]] = {entry.label: set() for entry in setup.entries}
-    for run in runs:
-        numbers = results[run.key].numbers if run.key in results else None
-        if run.purpose == runs[0].purpose and numbers is not None:
+    for run, numbers in passed(finished):
+        if run.purpose == finished[0][0].purpose:
             seen[run.protocol] |= {replica for _, replica in numbers.elections} | {*numbers.unelected_leaders}
     for entry in filter(setup.has_several_groups, setup.entries):
         seen[entry.label].clear()
@@ -136,21 +138,19 @@ def _leaders(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[
     }
 
 
-def _leader_shares(setup: Setup, runs: list[Run], results: dict[str, Result]) -> dict[str, dict[str, float]]:
+def _leader_shares(setup: Setup, finished: Finished) -> dict[str, dict[str, float]]:
     """Return the share of the main runs' measured time for which each site was the last to have been elected.
 
     A protocol is omitted if it elected no replica other than the initial leader, or has several groups.
     """
     led: dict[str, Counter[str]] = {}
     labels = [entry.label for entry in setup.entries if not setup.has_several_groups(entry)]
-    for run in runs:
-        if run.purpose != "main" or run.key not in results or run.protocol not in labels:
+    for run, numbers in passed(finished):
+        if run.purpose != "main" or run.protocol not in labels:
             continue
-        numbers = results[run.key].numbers
         window = window_of(run.settings)
-        elections = numbers.elections if numbers else []
         end_of_last_term = (window.end_ns, 0)  # its replica is never read
-        for (start_ns, replica), (end_ns, _) in pairwise([*elections, end_of_last_term]):
+        for (start_ns, replica), (end_ns, _) in pairwise([*numbers.elections, end_of_last_term]):
             measured_ns = min(end_ns, window.end_ns) - max(start_ns, window.start_ns)
             led.setdefault(run.protocol, Counter())[setup.sites[replica]] += max(0, measured_ns)
     return {

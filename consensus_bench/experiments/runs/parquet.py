@@ -4,63 +4,47 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol, Self
+from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.experiments.config.run_list import Run
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column, due_within, latencies_ns
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, column, due_within, latencies_ns, window_of
 from consensus_bench.experiments.metrics.staleness import local_read_column
-from consensus_bench.experiments.runs.measure import window_of
+from consensus_bench.measure.outcome import Finished
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.operations import KINDS, NEVER, PATHS
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
-    from consensus_bench.simulation.world_state import Settings
 
 _TIMES: Final = ("due_ns", "sent_ns", "committed_ns", "executed_ns", "answered_ns")
 
 
-class Trial(Protocol):
-    """The fields of a failover trial that label its operations."""
-
-    @property
-    def protocol(self) -> str: ...
-    @property
-    def seed(self) -> int: ...
-    @property
-    def fault(self) -> str: ...
-    @property
-    def settings(self) -> Settings: ...
-
-
 class _ParquetFile:
-    """A Parquet file of rows by protocol, seed and client site."""
+    """The rows of the ``finished`` runs that passed their checks, by protocol, seed and client site."""
 
-    def __init__(self, path: Path, protocols: Sequence[str], sites: Sequence[str]) -> None:
-        self.path = path
+    def __init__(self, finished: Finished, protocols: Sequence[str], sites: Sequence[str]) -> None:
+        self.finished = finished
         self.protocols = list(protocols)
         self.sites = list(sites)
-        self._writer: Any = None
 
     def schema(self) -> Any:
         """The Arrow schema."""
         raise NotImplementedError
 
-    def __enter__(self) -> Self:
+    def columns(self, run: Run, table: Table) -> list[Any]:
+        """The columns of one run, in schema order."""
+        raise NotImplementedError
+
+    def __call__(self, path: Path) -> None:
+        """Write the file, with a row group per run."""
+        import pyarrow as pa
         import pyarrow.parquet as pq
 
-        self._writer = pq.ParquetWriter(self.path, self.schema(), compression="zstd")
-        return self
+        with pq.ParquetWriter(path, self.schema(), compression="zstd") as writer:
+            for run, outcome in self.finished:
+                if outcome.numbers:
+                    writer.write_table(pa.table(self.columns(run, outcome.operations), schema=self.schema()))
 
-    def __exit__(self, *error: object) -> None:
-        self._writer.close()
-
-    def write(self, columns: list[Any]) -> None:
-        """Append one row group."""
-        import pyarrow as pa
-
-        self._writer.write_table(pa.table(columns, schema=self.schema()))
-
-    def labelled(self, run: Run | Trial, count: int) -> tuple[Any, Any]:
+    def labelled(self, run: Run, count: int) -> tuple[Any, Any]:
         """Return the ``protocol`` and ``seed`` columns for ``count`` rows of ``run``."""
         import numpy as np
 
@@ -104,12 +88,7 @@ class OperationsFile(_ParquetFile):
             ]
         )  # fmt: skip
 
-    def add(self, run: Run | Trial, table: Table) -> None:
-        """Append the operations of one run."""
-        self.write(self.columns(run, table))
-
-    def columns(self, run: Run | Trial, table: Table) -> list[Any]:
-        """The columns of one run, in schema order."""
+    def columns(self, run: Run, table: Table) -> list[Any]:
         import pyarrow as pa
 
         protocol, seed = self.labelled(run, len(table))
@@ -144,8 +123,10 @@ class OperationsFile(_ParquetFile):
 class TrialsFile(OperationsFile):
     """``operations.parquet`` of a failover experiment, with the additional column ``fault``."""
 
-    def __init__(self, path: Path, protocols: Sequence[str], sites: Sequence[str], faults: Sequence[str]) -> None:
-        super().__init__(path, protocols, sites)
+    def __init__(
+        self, finished: Finished, protocols: Sequence[str], sites: Sequence[str], faults: Sequence[str]
+    ) -> None:
+        super().__init__(finished, protocols, sites)
         self.faults = list(faults)
 
     def schema(self) -> Any:
@@ -153,10 +134,9 @@ class TrialsFile(OperationsFile):
 
         return super().schema().append(pa.field("fault", _dictionary_type()))
 
-    def columns(self, run: Run | Trial, table: Table) -> list[Any]:
+    def columns(self, run: Run, table: Table) -> list[Any]:
         import numpy as np
 
-        assert not isinstance(run, Run)
         number = self.faults.index(run.fault)
         return [*super().columns(run, table), _dictionary_array(np.full(len(table), number, np.int32), self.faults)]
 
@@ -176,8 +156,7 @@ class TimelineFile(_ParquetFile):
             ]
         )  # fmt: skip
 
-    def add(self, run: Run, table: Table) -> None:
-        """Append the timeline of one run."""
+    def columns(self, run: Run, table: Table) -> list[Any]:
         import numpy as np
         import pyarrow as pa
 
@@ -201,14 +180,12 @@ class TimelineFile(_ParquetFile):
         empty = count == 0
 
         protocol, seed = self.labelled(run, rows)
-        self.write(
-            [
-                protocol,
-                seed,
-                _dictionary_array(np.repeat(np.arange(sites), seconds), self.sites),
-                np.tile(np.arange(seconds, dtype=np.int32), sites),
-                count.astype(np.int64),
-                pa.array(mean_ms, pa.float64(), mask=empty),
-                pa.array(longest_ns / NS_PER_MS, pa.float64(), mask=empty),
-            ]
-        )
+        return [
+            protocol,
+            seed,
+            _dictionary_array(np.repeat(np.arange(sites), seconds), self.sites),
+            np.tile(np.arange(seconds, dtype=np.int32), sites),
+            count.astype(np.int64),
+            pa.array(mean_ms, pa.float64(), mask=empty),
+            pa.array(longest_ns / NS_PER_MS, pa.float64(), mask=empty),
+        ]

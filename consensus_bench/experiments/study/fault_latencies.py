@@ -6,9 +6,11 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.weighted import mean_of_sites
+from consensus_bench.measure.impact import ALL
+from consensus_bench.measure.outcome import FaultImpact
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.kinds import Crash
 
 FAULT_LATENCIES: Final = {
@@ -19,7 +21,7 @@ FAULT_LATENCIES: Final = {
 """Each column, named as in the ``scores`` of ``failover``, with its field of ``Outage``."""
 
 
-def latencies_by_site(trial: Trial, cost: FaultImpact, shares: Mapping[str, float]) -> dict[str, list[float | None]]:
+def latencies_by_site(trial: Run, cost: FaultImpact, shares: Mapping[str, float]) -> dict[str, list[float | None]]:
     """Return the cells of ``FAULT_LATENCIES``. ``ALL`` weights the sites whose clients survive by their ``shares``."""
     fields = FAULT_LATENCIES.values()
     found = {site: [getattr(cost.outages[site], field) for field in fields] for site in trial.sites}
@@ -31,7 +33,7 @@ def latencies_by_site(trial: Trial, cost: FaultImpact, shares: Mapping[str, floa
     return found | {ALL: [None if math.isnan(mean) else mean for mean in means]}
 
 
-def _surviving_sites(trial: Trial, cost: FaultImpact) -> list[str]:
+def _surviving_sites(trial: Run, cost: FaultImpact) -> list[str]:
     """If all clients crash, they all count, because they may restart."""
     fault = trial.settings.faults[0]
     lost = {*cost.fault_sites} & {*trial.replicas} if isinstance(fault, Crash) and fault.clients else set()

@@ -16,8 +16,12 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.foreign_code import foreign_code
 from consensus_bench.experiments.config.resolve import topology_of
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.elections.resolve import Prepared
+from consensus_bench.experiments.study.parts import Part, election_inputs, portable, search_inputs
 from consensus_bench.experiments.study.spec import Study, prepare_study
-from consensus_bench.experiments.study.tasks import FaultTrial, Simulation, Work
+from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.measure.run import Run
 from consensus_bench.migrations.nested import setting_tables
 from consensus_bench.migrations.studies import RUN_NAMES, RunNames
 from consensus_bench.simulation.network import Geography
@@ -36,7 +40,7 @@ def replanned(manifest: Mapping[str, Any]) -> Study | None:
         return None
 
     load = cache(load_topology)
-    former = {key: _former_key(run.work, names, load) for key, run in study.runs.items()}
+    former = {key: _former_key(run, names, load) for key, run in study.runs.items()}
     points = [(point, [former[key] for key in keys]) for point, keys in study.points]
     return msgspec.structs.replace(study, points=points)
 
@@ -48,15 +52,23 @@ def _names_code(scenario: Mapping[str, Any]) -> bool:
     return has_host or bool(keys & {"protocol", "process", "processes", "set"} or foreign_code(scenario))
 
 
-def _former_key(work: Work, names: RunNames, load: Callable[..., Topology]) -> str:
+def _former_key(part: Part, names: RunNames, load: Callable[..., Topology]) -> str:
     def delays_ns(places: tuple[str, ...]) -> Any:  # the hash also covered the delays between client sites
-        assert isinstance(work, Simulation | FaultTrial)
-        return topology_of(work.scenario, load).submatrix(places).delays_ns(None, work.scenario.local_rtt_ms)
+        assert isinstance(part.scenario, Scenario)
+        return topology_of(part.scenario, load).submatrix(places).delays_ns(None, part.scenario.local_rtt_ms)
 
-    spec, settings = work.hashed()
-    if isinstance(work, FaultTrial):
-        settings = settings[: names.trial_parts] if names.trial_parts > 1 else settings[0]
-    return names.key(spec, _as_in(names, settings, delays_ns))
+    hashed: Any = None
+    match part.subject:
+        case Run(purpose="trial") as trial if names.trial_parts > 1:
+            hashed = portable(trial.settings, part.protocol), trial.fault
+        case Run() as run:
+            hashed = portable(run.settings, part.protocol)
+            hashed = (hashed, run.shares) if len(set(run.shares)) > 1 else hashed
+        case Search() as search:
+            hashed = search_inputs(search)
+        case Prepared() as prepared:
+            hashed = election_inputs(part.protocol, prepared)
+    return names.key(part.specs[0], _as_in(names, hashed, delays_ns))
 
 
 def _as_in(names: RunNames, value: Any, delays_ns: Callable[[tuple[str, ...]], Any]) -> Any:

@@ -11,10 +11,10 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.run_list import LeadIn, Run
 from consensus_bench.experiments.metrics.latency import NS_PER_S
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.plan import MAX_SECONDS, Search, at_least
+from consensus_bench.measure.run import LeadIn, Run
 from consensus_bench.simulation.faults.kinds import Fault
 
 _ELECTIONS: Final = 5
@@ -46,7 +46,7 @@ class SteadyState(msgspec.Struct, frozen=True):
         settings = search.settings(rate)
         settings = replace(settings, workload=replace(settings.workload, equal_loads=True))
         settings = replace(settings, duration_s=settings.warmup_s + _SURVEY_OPERATIONS / rate, drain_s=self._moving_s)
-        return Run(f"survey-{search.probe_key(0)}", "capacity", search.entry.label, search.seed, rate, settings, 0)
+        return Run("capacity", search.entry.label, search.seed, rate, settings, 0)
 
     def lengthened(self, run: Run) -> Run:
         """Give ``run`` a warm-up and a measurement that suit the latency under the faults."""

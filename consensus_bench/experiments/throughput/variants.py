@@ -10,12 +10,11 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from consensus_bench.experiments.config.run_list import Run
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import Result, run_and_save
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
-from consensus_bench.experiments.throughput.tasks import saved_result
+from consensus_bench.lab.store import Store
+from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.run import Run
 
 
 class Variants(msgspec.Struct, frozen=True):
@@ -24,30 +23,15 @@ class Variants(msgspec.Struct, frozen=True):
     searches: tuple[Search, ...]
 
     @property
-    def key(self) -> str:
-        """The checkpoint key that marks the task as finished."""
-        first = self.searches[0]
-        stage = "sweep" if self._has_sweep else "estimates"
-        return f"{stage}-{first.entry.label}-seed{first.seed}"
-
-    @property
     def weight(self) -> float:
         """The approximate number of simulated operations. A sweep reuses the estimates."""
-        return sum(search.weight for search in self.searches if search.loads or not self._has_sweep)
+        sweeps = [search for search in self.searches if search.loads and not search.before_sweep]
+        return sum(search.weight for search in sweeps or self.searches)
 
-    @property
-    def urgent(self) -> bool:
-        """Whether the scorecard waits for this task."""
-        return not self._has_sweep
-
-    @property
-    def _has_sweep(self) -> bool:
-        return any(search.loads and not search.before_sweep for search in self.searches)
-
-    def findings(self, result_of: Callable[[Run], Result | None]) -> list[Findings]:
-        """Execute the searches and their checks, calling ``result_of`` for each run."""
+    def findings(self, outcome_of: Callable[[Run], Outcome | None]) -> list[Findings]:
+        """Execute the searches and their checks, calling ``outcome_of`` for each run."""
         found = {
-            search.variant: Findings(search, result_of)
+            search.variant: Findings(search, outcome_of)
             for search in sorted(self.searches, key=lambda search: not search.as_configured)
         }
         variants = [found[search.variant] for search in self.searches]
@@ -80,15 +64,6 @@ def by_protocol(searches: Iterable[Search]) -> list[Variants]:
     return [Variants(tuple(group)) for group in groups.values()]
 
 
-def do_run_or_variants(task: Run | Variants, parts: Checkpoints[Result], stop: Callable[[], bool]) -> None:
-    """Execute a task and save its results. Implements ``runner.Work``."""
-    if isinstance(task, Run):
-        run_and_save(task, parts, stop)
-    else:
-        task.findings(lambda run: saved_result(run, parts, stop))
-        parts.save(task.key, Result(task.key, [], None))
-
-
-def stored_variants(searches: Iterable[Search], parts: Checkpoints[Result]) -> list[Findings]:
-    """Replay the searches and their checks from the results in ``parts``, without simulating."""
-    return [each for task in by_protocol(searches) for each in task.findings(lambda run: parts.result(run.key))]
+def estimate(store: Store, variants: Variants) -> list[Findings]:
+    """The work of a lab on ``variants``."""
+    return variants.findings(store.outcome)

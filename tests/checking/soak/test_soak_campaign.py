@@ -24,7 +24,7 @@ from consensus_bench.cli import main
 from consensus_bench.cli.soak import command
 from consensus_bench.contract import PropertyViolated
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.run_folder import Interrupted
+from consensus_bench.lab.conduct import Interrupted
 
 
 def rows(folder: Path) -> list[dict[str, str]]:

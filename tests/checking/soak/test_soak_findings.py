@@ -22,7 +22,7 @@ from consensus_bench.checking.soak.pairs import Combination
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.cli import running
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.runs.run_folder import Interrupted
+from consensus_bench.lab.conduct import Interrupted
 
 MINI_RAFT = f"{ROOT / 'docs/examples/mini_raft.py'}:MiniRaft"
 FAILING = {2: ("agreement", 90), 4: ("agreement", 12), 5: ("progress", 4000)}

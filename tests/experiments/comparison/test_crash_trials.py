@@ -8,7 +8,7 @@ import pytest
 
 from consensus_bench.experiments.comparison.crash_measures import CrashTrial
 from consensus_bench.experiments.comparison.crash_trials import CrashTrials
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES, crash_runs, metric_of
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES, crash_runs
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 
@@ -30,7 +30,7 @@ def test_more_trials_decide_whether_most_crashes_cause_downtime(outages, added, 
     finished = [CrashTrial("epaxos", 1, SURVIVING_SITES, ms, 1600, detect_ms=1500) for ms in times]
     monkeypatch.setattr(CrashTrials, "finished", lambda _: finished)
     trials = CrashTrials(prepare(make_scenario({"protocols": ["epaxos"]})), None)
-    assert [metric_of(run) for run in trials.add_probes()] == [SURVIVING_SITES] * added
+    assert [run.row for run in trials.add_probes()] == [SURVIVING_SITES] * added
 
 
 @pytest.mark.parametrize(("conflict", "longest_wait_ms", "added"), [(2, 470, 4), (2, 1100, 0), (0, 470, 0)])
@@ -49,6 +49,6 @@ def test_three_trials_without_an_outage_decide_nothing(monkeypatch) -> None:
 def test_large_values_and_slow_machines_do_not_overload_the_trials() -> None:
     given = {"protocols": ["raft"], "seeds": 1, "workload": {"size": 1_000_000}, "profile": {"receive_us": 5000}}
     runs = crash_runs(prepare(make_scenario(given)))
-    workloads = [run.settings.workload for run in runs if metric_of(run) != SURVIVING_SITES]
+    workloads = [run.settings.workload for run in runs if run.row != SURVIVING_SITES]
     rates = {each.size: each.rate for each in workloads}
     assert rates == {1024: pytest.approx(10, rel=0.1), 1_000_000: 1.5}  # a quarter of 40 writes/s; the default rate

@@ -4,22 +4,16 @@ import pytest
 from small import SITES
 
 from consensus_bench.experiments.comparison.crash_measures import measured_crash
-from consensus_bench.experiments.comparison.leader_crash import (
-    RECOVERIES,
-    SURVIVING_SITES,
-    crash_config,
-    crash_runs,
-    metric_of,
-)
+from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES, crash_config, crash_runs
 from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, SURVIVING_TAIL
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.downtime import downtime_of, recovery
 from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
-from consensus_bench.experiments.failover.trial import probed_trials, run_trial
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
+from consensus_bench.experiments.failover.trial import probed_trials
 from consensus_bench.experiments.runs.limits import Limit, verdicts
-from consensus_bench.experiments.runs.measure import Result, run_and_save
+from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.trial import run_trial
 
 PRIVATE_KEYS, CRASHED_SITE, HOT_KEY = RECOVERIES
 ALONE = {"client_sites": [SITES[0]], "leader": SITES[0]}
@@ -30,11 +24,11 @@ def setup_of(protocol, **settings):
 
 
 def runs_of(setup, metric):
-    return [run for run in crash_runs(setup) if metric_of(run) == metric]
+    return [run for run in crash_runs(setup) if run.row == metric]
 
 
 def measured(setup, runs, folder):
-    with Checkpoints(folder, {}, "", Result) as parts:
+    with Checkpoints(folder, {}, "", Outcome) as parts:
         for run in runs:
             run_and_save(run, parts, lambda: False)
         return [measured_crash(setup, run, parts.result(run.key), parts) for run in runs]
@@ -60,9 +54,7 @@ def test_a_downtime_that_depends_on_the_load_has_the_workload(protocol, workload
 @pytest.mark.parametrize("protocol", ["raft", "epaxos"])
 def test_without_a_surviving_site_all_trials_have_the_workload(protocol):
     setup = setup_of(protocol, **ALONE)
-    assert [(metric_of(run), run.settings.workload) for run in crash_runs(setup)] == [
-        (CRASHED_SITE, setup.workload)
-    ] * 3
+    assert [(run.row, run.settings.workload) for run in crash_runs(setup)] == [(CRASHED_SITE, setup.workload)] * 3
     assert crash_config(setup)["clients"] == 10
 
 
@@ -102,7 +94,7 @@ def test_each_seed_has_the_downtime_that_failover_measures(metric, settings, tmp
     expected = []
     given = Failover.with_implied({"protocols": ["epaxos"], "sites": SITES, "seeds": 3, **settings})
     for trial in probed_trials(prepare_failover(given)):
-        cost = run_trial(trial, lambda: False)[0].cost
+        cost = run_trial(trial).impact
         times = recovery({site: downtime_of(cost.outages[site]) for site in trial.sites}, cost.fault_sites)
         expected.append(times.other_sites_ms if metric == SURVIVING_SITES else times.crashed_site_ms)
     assert compared == pytest.approx(expected, abs=1)

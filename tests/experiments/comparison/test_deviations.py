@@ -8,14 +8,13 @@ from small import SITES
 
 from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
 from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES
-from consensus_bench.experiments.comparison.manifest_entries import _deviations
-from consensus_bench.experiments.comparison.schedule import Schedule
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import Run, plan
+from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.runs.probes import slowed
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import Settings
 
@@ -172,5 +171,5 @@ def test_only_a_slowed_probe_may_have_other_machines() -> None:
     run = main_run(**workload(rate=1000))
     found = Findings(scorecard_searches(prepare(make_scenario(BASE)))[0], lambda _: None)
     for level, expected in ((1000, []), (100, ["profile"])):
-        found.runs = [Run("probe", "capacity", run.protocol, 1, level, slowed(run.settings, 10), 0)]
+        found.runs = [Run("capacity", run.protocol, 1, level, slowed(run.settings, 10), 0)]
         assert [each.setting for each in find_deviations([run], derived_by_search(found))] == expected

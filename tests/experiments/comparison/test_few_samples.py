@@ -10,16 +10,17 @@ from consensus_bench.experiments.comparison.scorecard import populations
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.failover.trial import cost
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import measure, window_of
+from consensus_bench.experiments.metrics.latency import column, window_of
+from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.impact import cost
 
 
 @pytest.mark.slow
 def test_the_latency_after_a_crash_omits_a_last_attempt_at_the_crashed_replica():
     setup = prepare(make_scenario({"sites": ["eu-west-1:3"], "protocols": ["raft"]}))
     run = next(each for each in crash_runs(setup) if each.seed == 8)
-    result, table = measure(run)
+    result = measure(run)
+    table = result.operations
     impact = cost(ObservedCrash.of(run, result.numbers), table, setup.client_sites)
 
     is_late = column(table, "due_ns") > impact.fault_ns + 1.5e9
@@ -36,6 +37,6 @@ def test_the_hot_key_waits_in_the_same_queue(rate, is_overloaded):
     }  # fmt: skip
     setup = prepare(make_scenario(scenario))
     [run] = plan(setup)
-    found = dict(populations([(measure(run)[1], window_of(run.settings))], setup.shares))
+    found = dict(populations([(measure(run).operations, window_of(run.settings))], setup.shares))
     assert 0 < found["contended_count"] < 40
     assert math.isinf(found["private_p50_ms"]) == math.isinf(found["contended_p50_ms"]) == is_overloaded

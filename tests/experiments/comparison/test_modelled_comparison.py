@@ -11,21 +11,23 @@ from operation_tables import GET, MS, PUT, every, joined, operations
 
 from consensus_bench.experiments.comparison import leader_crash
 from consensus_bench.experiments.comparison.best_sites import SiteSearch
+from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
 from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE
 from consensus_bench.experiments.comparison.network_minimum import network_minima
-from consensus_bench.experiments.comparison.published_order import published_runs, with_published_order
-from consensus_bench.experiments.comparison.run import early_scorecard, run_prepared
-from consensus_bench.experiments.comparison.scorecard import SAMPLES, SAMPLES_FILE, write_scorecard
+from consensus_bench.experiments.comparison.run import run_prepared
+from consensus_bench.experiments.comparison.scorecard import SAMPLES, SAMPLES_FILE
 from consensus_bench.experiments.comparison.workloads import alternatives, with_rotated_keys
 from consensus_bench.experiments.config.resolve import prepare, topology_of
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.by_kind import latencies_by_kind
 from consensus_bench.experiments.metrics.causes import Samples
+from consensus_bench.experiments.metrics.latency import window_of
 from consensus_bench.experiments.metrics.weighted import weighted_in_run
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.bounds import bounds_of
-from consensus_bench.experiments.runs.measure import Result, window_of
-from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.tables import write_csv
+from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.workload import HOT_KEY, OPEN_LOOP_PRIVATE_KEYS
 from consensus_bench.verification import Check
@@ -101,7 +103,7 @@ def modelled(run, _stop):
             if run.purpose != "main"
         }
         numbers = replace(numbers, commit=found["commit"], execute=found["execute"], by_share=by_share)
-    return Result(run.key, [Check("agreement", "holds", 1)], numbers), table
+    return Outcome([Check("agreement", "holds", 1)], numbers), table
 
 
 @pytest.mark.usefixtures("unedited_checkout")
@@ -225,8 +227,6 @@ def test_the_p95_of_the_downtime_needs_20_trials(trials, longest, p95, cause, tm
         [("raft", seed, "failover_other_sites_ms", ms) for seed, ms in enumerate(times, 1)],
     )
     run = leader_crash.crash_runs(setup)[0]
-    write_scorecard(
-        tmp_path, setup, [run], {run.key: Result(run.key, [Check("agreement", "not decided", 1)], None)}, []
-    )
+    write_scorecard(tmp_path, setup, [run], {run.key: Outcome([Check("agreement", "not decided", 1)], None)}, [])
     [row] = read_csv(tmp_path / "scorecard.csv")
     assert (row["failover_other_sites_p95_ms"], row["failover_cause"], row["safety"]) == (p95, cause, "not decided")

@@ -20,8 +20,8 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.saved_inputs import warn_of_changed_inputs, with_saved_inputs
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.changed_inputs import changed_inputs
-from consensus_bench.experiments.runs.checkpoints import write_manifest
 from consensus_bench.experiments.runs.used_inputs import UsedInputs
+from consensus_bench.folder.manifest_file import write_manifest
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads import trace_replay
 from consensus_bench.report.player.stored import read_scenes

@@ -8,7 +8,7 @@ from operation_tables import GET, PUT, operations
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.crash_measures import timed_operations
-from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES, crash_runs, metric_of
+from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES, crash_runs
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
@@ -51,7 +51,7 @@ def test_all_combinations_of_a_study_get_the_same_think_time(key):
 
 def test_local_reads_do_not_delay_the_start_of_a_measured_outage():
     setup = prepare(make_scenario(LOCAL))
-    assert {run.settings.workload.reads for run in crash_runs(setup) if metric_of(run) != SURVIVING_SITES} == {0}
+    assert {run.settings.workload.reads for run in crash_runs(setup) if run.row != SURVIVING_SITES} == {0}
     assert len(timed_operations(setup, operations([0, 1], [5, 2], kind=[PUT, GET]))) == 1
     assert prepare_failover({"workload": {"reads": 0.95}, "options": LOCAL["options"]}).workload.think_ms == 0
 

@@ -4,7 +4,8 @@ import pytest
 from model_system import ROUND
 
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.failover.trial import trials
+from consensus_bench.measure.trial import run_trial
 from consensus_bench.simulation.world import World
 
 MS = 1_000_000
@@ -22,15 +23,15 @@ def trial_of(**settings):
 def test_an_open_loop_that_needs_more_than_the_whole_cpu_is_an_overload(workload, execute_us, overloaded):
     profile = {"base": "zero", "execute_us": execute_us}
     trial = trial_of(workload=workload, profile=profile, faults=["crash:C"], duration=3.0)
-    result, _ = run_trial(trial, bool)
-    assert result.cost.overloaded == overloaded
+    result = run_trial(trial)
+    assert result.impact.overloaded == overloaded
 
 
 def test_a_full_follower_without_clients_is_no_overload():
     settings = {"client_sites": ["A"], "background": ["slow-cpu:C,factor=500"], "seeds": [2]}
     trial = trial_of(workload={"rate": 100}, faults=["crash:C"], duration=2.5, **settings)
-    result, _ = run_trial(trial, bool)
-    assert not result.cost.overloaded
+    result = run_trial(trial)
+    assert not result.impact.overloaded
 
 
 def test_a_new_leader_first_commits_one_round_trip_after_its_election():

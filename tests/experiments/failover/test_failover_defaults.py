@@ -13,7 +13,7 @@ from consensus_bench.api.scenarios import Source
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.failover.scenario import Failover, make_failover
-from consensus_bench.experiments.runs.run_folder import Interrupted
+from consensus_bench.lab.conduct import Interrupted
 
 SMALL = {"sites": "Virginia,Ohio,Oregon", "protocols": ["raft", "epaxos"], "rate": 15, "client_timeout": 500, "jobs": 1}
 

@@ -10,9 +10,11 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import ALL, cost, run_trial, trials
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import measure, run_and_check
+from consensus_bench.measure.impact import ALL, cost
+from consensus_bench.measure.trial import run_trial
 from consensus_bench.simulation.world import World
 
 LEADER_BASED = ("raft", "multi-paxos")
@@ -22,9 +24,9 @@ THREE = {"sites": "Virginia,Dublin,Tokyo", **EXACT}
 
 def impact_of(**data):
     setup = prepare_failover(data)
-    result, _ = run_trial(trials(setup)[0], lambda: False)
-    assert {check.verdict for check in result.verdict.checks} == {"holds"}
-    return setup, result.cost
+    result = run_trial(trials(setup)[0])
+    assert {check.verdict for check in result.checks} == {"holds"}
+    return setup, result.impact
 
 
 def rtt_ms(setup, a, b):
@@ -70,7 +72,7 @@ def test_the_leader_crash_of_a_comparison_lasts_until_the_next_preferred_leader_
     setup = prepare(make_scenario(THREE | data))
     for run in (run for run in crash_runs(setup) if not run.settings.workload.rate):
         world = World(run.settings)
-        impact = cost(world, run_and_check(run.key, world, lambda: False)[1], setup.client_sites)
+        impact = cost(world, run_and_check(world).operations, setup.client_sites)
         assert (world.fault_log[0].target, impact.new_leader) == (setup.sites[0], 2)
         assert impact.outages[setup.sites[2]].after_ms == pytest.approx(rtt_ms(setup, 1, 2), rel=0.01)
         assert not impact.outages[ALL].ongoing
@@ -90,7 +92,8 @@ def test_the_leader_crash_of_a_comparison_lasts_until_the_next_preferred_leader_
 def test_no_client_waits_for_its_timeout_during_a_rolling_upgrade(protocol, changes):
     upgrade = {"processes": ["consensus_bench.examples:rolling_upgrade"], "rate": 100, "duration": 11, "seeds": 1}
     setup = prepare(make_scenario({"sites": "Virginia,Ohio,Oregon", "protocols": protocol, **upgrade, **changes}))
-    result, table = measure(plan(setup)[0])
+    result = measure(plan(setup)[0])
+    table = result.operations
     assert {check.verdict for check in result.checks} == {"holds"}
     crashes = [fault for fault in result.numbers.faults if fault.kind == "crash"]
     assert sorted(fault.target for fault in crashes) == sorted(setup.sites)

@@ -12,15 +12,15 @@ from operation_tables import GET, MS, every, joined, operations
 from consensus_bench.experiments.failover.downtime import downtime_ms, downtime_of
 from consensus_bench.experiments.failover.ending import Ending, is_cut_short
 from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
-from consensus_bench.experiments.failover.run import run_trials
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.tables import FAILOVER, OF_WRITES, rows_of_trial, write_failover
-from consensus_bench.experiments.failover.trial import TrialResult, cost, fault_delay_ms, trials
+from consensus_bench.experiments.failover.tables import FAILOVER, OF_WRITES, rows_of_trial
+from consensus_bench.experiments.failover.trial import fault_delay_ms, trials
 from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
-from consensus_bench.experiments.runs.measure import ANSWERED, Result
-from consensus_bench.experiments.runs.runner import silent
+from consensus_bench.experiments.runs.measure import ANSWERED
 from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.lab.lab import silent
+from consensus_bench.measure.impact import cost
+from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 from consensus_bench.simulation.groups.fault_writes import FIRST_KEY
@@ -92,9 +92,7 @@ def test_every_table_of_a_leader_crash(tmp_path, golden):
         "2": replace(impact, detect_ms=1100.0, elect_ms=None),
         "3": replace(impact, detect_ms=1300.0),
     }
-    write_failover(
-        tmp_path, planned, {key: TrialResult(Result(key, [], numbers), each) for key, each in impacts.items()}
-    )
+    write_failover(tmp_path, planned, {key: Outcome(Outcome([], numbers), each) for key, each in impacts.items()})
     summary = {
         row["metric"]: [*row.values()][-4:] for row in read_csv(tmp_path / "summary.csv") if row["site"] == "ALL"
     }
@@ -256,10 +254,10 @@ def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_
     checks = {3: [Check(ANSWERED, "not decided", 1, "late")], 15: [Check("agreement", "violated", 1, "twice")]}
 
     def work(trial, parts, _stop):
-        verdict = Result(trial.key, checks.get(trial.seed, []), None)
-        parts.save(trial.key, TrialResult(verdict, odd if trial.seed < 3 else usual), site(0)[:1])
+        verdict = Outcome(checks.get(trial.seed, []), None)
+        parts.save(trial.key, Outcome(verdict, odd if trial.seed < 3 else usual), site(0)[:1])
 
-    with Checkpoints(tmp_path, {}, "", TrialResult) as parts:
+    with Checkpoints(tmp_path, {}, "", Outcome) as parts:
         done = run_trials(setup, setup.scenario, silent, parts, work)
     assert (done.runs, done.manifest["leaders"], done.manifest["struck_nobody"]) == (count, {"raft": "A"}, [])
     assert done.manifest["undecided"] == [f"raft, seed 3, crash-leader: {ANSWERED}: late"]

@@ -11,10 +11,10 @@ from consensus_bench.experiments.failover.downtime import TrialEvents, longest_g
 from consensus_bench.experiments.failover.light_load import without_hiding_probes
 from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
-from consensus_bench.experiments.failover.trial import probed_trials, run_trial, trials
+from consensus_bench.experiments.failover.trial import probed_trials, trials
 from consensus_bench.experiments.metrics.end_state import are_probes
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import window_of
+from consensus_bench.experiments.metrics.latency import column, window_of
+from consensus_bench.measure.trial import run_trial
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 from consensus_bench.simulation.operations import COLUMNS
@@ -31,8 +31,9 @@ def trial_of(protocol="raft", sites=ZONES, seed=1, plan=probed_trials, **setting
 
 
 def measured(trial):
-    result, table = run_trial(trial, lambda: False)
-    *_, of_all_sites = rows_of_trial(trial, result.cost)
+    result = run_trial(trial)
+    table = result.operations
+    *_, of_all_sites = rows_of_trial(trial, result.impact)
     return dict(zip(FAILOVER, of_all_sites, strict=True)), table
 
 
@@ -112,8 +113,8 @@ def test_no_light_load_turns_a_downtime_into_none(protocol, settings):
     ],
 )
 def test_probes_do_not_lower_the_mean_latency(protocol, settings):
-    results = (run_trial(trial_of(protocol, plan=plan, **settings), lambda: False) for plan in (probed_trials, trials))
-    probed_ms, unprobed_ms = (result.cost.outages["ALL"].before_ms for result, _ in results)
+    results = (run_trial(trial_of(protocol, plan=plan, **settings)) for plan in (probed_trials, trials))
+    probed_ms, unprobed_ms = (result.impact.outages["ALL"].before_ms for result, _ in results)
     assert probed_ms == pytest.approx(unprobed_ms, rel=0.05)
 
 
@@ -179,7 +180,7 @@ def test_the_writes_that_time_an_outage_of_groups_do_not_lengthen_it():
         """The load is so light that no other operation comes."""
         given = {"protocols": ["raft+groups"], "workload": {"size": size, "rate": 0.001}, "seeds": 1, "duration": 9}
         [trial] = trials(prepare_failover(given))
-        return [outage.longest_wait_ms for outage in run_trial(trial, lambda: False)[0].cost.outages.values()]
+        return [outage.longest_wait_ms for outage in run_trial(trial).impact.outages.values()]
 
     of_small_values = waits_ms(16)
     assert waits_ms(1_000_000) == pytest.approx(of_small_values, abs=1)

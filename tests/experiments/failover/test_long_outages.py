@@ -37,7 +37,8 @@ def outage(protocol: str, faults: list[str]) -> tuple[dict[str, str], Any]:
         client_timeout_ms=600.0,
         drain_s=90.0,
     )
-    result, table = run_and_check("run", SoakWorld(world.settings), lambda: False)
+    result = run_and_check(SoakWorld(world.settings))
+    table = result.operations
     return {check.property: check.verdict for check in result.checks}, table
 
 

@@ -207,7 +207,8 @@ def test_one_overloaded_run_makes_the_pooled_tail_unbounded() -> None:
 def numbers_of(**changes: Any) -> tuple[Latencies, Any]:
     """Return the execution latencies and the operations of a short run."""
     run = plan(prepare(small(**changes)))[0]
-    result, rows = measure(run)
+    result = measure(run)
+    rows = result.operations
     assert result.numbers is not None, result.checks
     return result.numbers.execute, rows
 

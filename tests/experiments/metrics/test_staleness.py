@@ -11,11 +11,11 @@ import pytest
 from checking_helpers import slow_except
 
 import consensus_bench
-from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.metrics.staleness import local_read_column, staleness_cells, staleness_samples
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.parquet import OperationsFile
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
@@ -41,12 +41,13 @@ def run_of(protocol: str, options: Any = None, conflict: float = 0.0, **changes:
         "duration_s": 2.0,
         "seed": 1,
     }
-    return Run("key", "main", protocol, 1, None, Settings(protocol=protocol, **defaults | changes), 1.0)
+    return Run("main", protocol, 1, None, Settings(protocol=protocol, **defaults | changes), 1.0)
 
 
 def operations(*arguments: Any, **changes: Any) -> tuple[Any, Any]:
     """Return the gets and the writes of a run that passes all checks."""
-    result, table = measure(run_of(*arguments, **changes))
+    result = measure(run_of(*arguments, **changes))
+    table = result.operations
     verdicts = {check.property: check.verdict for check in result.checks}
     assert set(verdicts.values()) == {"holds"}
     assert {LINEARIZABLE_WRITES, CONSISTENT_PREFIX} <= set(verdicts) and LINEARIZABILITY not in verdicts
@@ -136,7 +137,7 @@ def test_the_summary_uses_nearest_ranks_and_skips_other_operations() -> None:
 @pytest.mark.parametrize("reads", ["log", "local"])
 def test_the_operations_file_has_the_staleness_of_local_reads_only(reads: str, tmp_path: Any) -> None:
     run = run_of("raft", {"reads": reads}, conflict=100.0)
-    _, table = measure(run)
+    table = measure(run).operations
     with OperationsFile(tmp_path / "operations.parquet", ["raft"], ["a", "b", "c"]) as file:
         file.add(run, table)
     frame = pd.read_parquet(tmp_path / "operations.parquet")

@@ -58,7 +58,7 @@ def test_a_fault_in_the_warm_up_costs_one_client_timeout(fault):
     settings = {"protocols": ["raft"], "faults": [fault], "workload": {"rate": 100}, "load_rates": []}
     setup = prepare(make_scenario(settings))
     run = next(each for each in plan(setup) if each.purpose == "main")
-    result, _ = measure(run)
+    result = measure(run)
     assert 0 < result.numbers.execute.p99_ms - setup.scenario.client_timeout_ms < 1000
 
 
@@ -82,7 +82,7 @@ def test_quick_lease_reads_in_the_warm_up_hide_no_overload_from_a_search():
         "workload": {"rate": 1600, "reads": 0.5},
     }
     setup = prepare(make_scenario(settings | {"warmup": 1.3, "duration": 2.8, "load_rates": []}))
-    _, table = measure(next(each for each in plan(setup) if each.purpose == "main"))
+    table = measure(next(each for each in plan(setup) if each.purpose == "main")).operations
     assert backlog(table, Window(1300 * MS, 2800 * MS)).grows
 
 
@@ -140,6 +140,7 @@ def test_a_disk_with_rare_stalls_has_finite_latencies(protocol, seed):
     disk = {"min": 0.5, "p80": 1, "p95": 16, "p99": 600, "p99.9": 3500, "max": 9000}
     given = {"sites": "Virginia:3", "protocols": protocol, "seed": seed, "rate": 20, "no_sweeps": True}
     [run] = plan(prepare(make_scenario({**given, "profile": {"fsync_percentiles_ms": disk}})))
-    result, table = measure(run)
+    result = measure(run)
+    table = result.operations
     slowest_ms = [row[SUMMARY.index("max_ms")] for row in rows_of_run(run, table)]
     assert 500 < max(slowest_ms) < 4 * disk["max"] and not result.numbers.backlog.grows

@@ -15,15 +15,9 @@ import pytest
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs import checkpoints as module
-from consensus_bench.experiments.runs.checkpoints import (
-    Checkpoints,
-    acquire_lock,
-    is_unlocked,
-    locked,
-    new_folder,
-    unfinished,
-)
-from consensus_bench.experiments.runs.pool import _sigint_deferred
+from consensus_bench.lab.lock import is_unlocked, locked
+from consensus_bench.lab.output_folder import new_folder
+from consensus_bench.lab.pool import _sigint_deferred
 
 SCENARIO: dict[str, Any] = {"name": "x"}
 

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from consensus_bench.experiments.runs import cpu_limit
+from consensus_bench.lab import cpu_limit
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="cgroups")

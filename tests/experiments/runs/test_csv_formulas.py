@@ -11,7 +11,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 import consensus_bench
-from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.tables import write_csv
 from consensus_bench.report.load import read_table
 from consensus_bench.topology import load_topology
 from consensus_bench.topology.frames import csv_bytes

@@ -75,7 +75,8 @@ def test_acknowledged_operations_survive_a_crash_after_any_fsync(
     assert len(found) > 40, "too few crash points"
     for at_ns in found[part]:
         world = world_of(protocol, [f"crash:{target}@{at_ns} ns+30 ms"])
-        result, table = run_and_check("run", world, lambda: False)
+        result = run_and_check(world)
+        table = result.operations
         wrong = [check for check in result.checks if check.verdict != "holds"]
         assert not wrong, f"power lost at {at_ns} ns: {wrong}"
         response_ns = world.operations.column("answered_ns")
@@ -89,8 +90,4 @@ def test_acknowledged_operations_survive_a_crash_after_any_fsync(
 def test_replying_before_fsync_is_detected(mutant: str) -> None:
     spec = f"{Path(__file__).parents[2] / 'mutants' / 'raft_mutants.py'}:{mutant}"
     worlds = (world_of(spec, [f"crash:all@{at_ns} ns+30 ms"]) for at_ns in fsync_end_times(spec, None))
-    assert any(
-        check.verdict == "violated"
-        for world in worlds
-        for check in run_and_check("run", world, lambda: False)[0].checks
-    )
+    assert any(check.verdict == "violated" for world in worlds for check in run_and_check(world).checks)

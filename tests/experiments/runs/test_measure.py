@@ -15,7 +15,7 @@ from small import BROKEN, small
 
 from consensus_bench.contract import Command
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import Run, plan
+from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.metrics.latency import (
     LatencySamples,
     Window,
@@ -35,6 +35,7 @@ from consensus_bench.experiments.runs.measure import (
     check_requested,
     measure,
 )
+from consensus_bench.measure.run import Run
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import Settings
@@ -109,7 +110,8 @@ def run_of(**changes: Any) -> Run:
 
 
 def test_a_run_passes_every_checker() -> None:
-    result, operations = measure(run_of())
+    result = measure(run_of())
+    operations = result.operations
     assert [check.property for check in result.checks] == [
         "agreement", "validity", "exactly once", "execution order", NON_TRIVIALITY, LINEARIZABILITY, ANSWERED,
     ]  # fmt: skip
@@ -156,7 +158,7 @@ def test_a_finished_world_is_freed(protocol: str, changes: dict[str, Any], monke
 
 
 def test_a_run_that_violates_agreement_has_no_measurements() -> None:
-    result, _ = measure(run_of(protocols=[f"{BROKEN}:Selfish"]))
+    result = measure(run_of(protocols=[f"{BROKEN}:Selfish"]))
     assert result.violated
     assert result.numbers is None
     assert [(check.property, check.verdict) for check in result.checks] == [("agreement", "violated")]
@@ -164,14 +166,14 @@ def test_a_run_that_violates_agreement_has_no_measurements() -> None:
 
 def test_stale_reads_violate_only_linearizability() -> None:
     workload = {"clients": 3, "conflict": 100.0, "reads": 0.5, "think_ms": 20.0}
-    result, _ = measure(run_of(protocols=[f"{BROKEN}:StaleReads"], workload=workload))
+    result = measure(run_of(protocols=[f"{BROKEN}:StaleReads"], workload=workload))
     assert result.numbers is None
     assert [check.property for check in result.checks if check.verdict == "violated"] == [LINEARIZABILITY]
 
 
 def test_a_protocol_that_invents_a_command_is_caught() -> None:
     """The replicas agree on the command and no client reads its key, so only the non-triviality check fails."""
-    result, _ = measure(run_of(protocols=[f"{BROKEN}:Invents"], workload={"clients": 2, "think_ms": 10.0}))
+    result = measure(run_of(protocols=[f"{BROKEN}:Invents"], workload={"clients": 2, "think_ms": 10.0}))
     assert result.numbers is None
     assert [check.property for check in result.checks if check.verdict == "violated"] == [NON_TRIVIALITY]
 
@@ -202,12 +204,12 @@ def test_non_triviality_compares_every_field() -> None:
 
 
 def test_a_write_only_history_is_reported_as_vacuous() -> None:
-    result, _ = measure(run_of(workload={"clients": 1, "swaps": 0.0}))
+    result = measure(run_of(workload={"clients": 1, "swaps": 0.0}))
     assert next(c.detail for c in result.checks if c.property == LINEARIZABILITY).endswith("vacuous")
 
 
 def test_a_protocol_exception_is_reported_with_its_traceback() -> None:
-    result, _ = measure(run_of(protocols=[f"{BROKEN}:Crashes"]))
+    result = measure(run_of(protocols=[f"{BROKEN}:Crashes"]))
     assert result.violated
     [check] = result.checks
     assert check.property == NO_ERROR
@@ -230,6 +232,6 @@ def test_incomplete_operations_are_reported() -> None:
     run = run_of(duration=0.02, warmup=0.0, workload={"clients": 1})
     settings = run.settings
     short_drain = type(settings)(**{**{f: getattr(settings, f) for f in settings.__struct_fields__}, "drain_s": 0.01})
-    result, _ = measure(Run(run.key, run.purpose, run.protocol, run.seed, None, short_drain, 1.0))
+    result = measure(Run(run.purpose, run.protocol, run.seed, None, short_drain, 1.0))
     missing = result.checks[-1]
     assert (missing.property, missing.verdict) == (ANSWERED, "not decided")

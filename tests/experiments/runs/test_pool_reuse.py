@@ -6,8 +6,8 @@ import signal
 
 import pytest
 
-from consensus_bench.experiments.runs import pool
-from consensus_bench.experiments.runs.pool import WorkerDied, cancelled, in_order, reusing_workers, submitted
+from consensus_bench.lab import pool
+from consensus_bench.lab.pool import WorkerDied, cancelled, in_order, reusing_workers, submitted
 
 
 def call(function, *arguments):

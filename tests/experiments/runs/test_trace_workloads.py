@@ -15,16 +15,17 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.manifest import manifest_settings
 from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.settings import make_throughput
+from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.measure.trial import run_trial
 from consensus_bench.report.load import load
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
@@ -72,13 +73,14 @@ def test_each_write_has_its_own_size():
     [({"duration": 1.5}, 10, 50), ({"duration": 9}, 40, 50), ({"workload": {"preset": "t.csv", "rate": 100}}, 40, 10)],
 )
 def test_duration_cuts_the_trace_and_rate_scales_it(changes, count, gap_ms):
-    _, table = measure(plan(setup(**changes))[0])
+    table = measure(plan(setup(**changes))[0]).operations
     assert column(table, "due_ns").tolist() == [(1000 + gap_ms * n) * 10**6 for n in range(count)]
 
 
 def test_a_final_burst_has_finite_latencies():
     write([ROWS[0], *((2000, *row[1:]) for row in ROWS)])
-    result, table = measure(plan(setup())[0])
+    result = measure(plan(setup())[0])
+    table = result.operations
     latency_ms = (column(table, "answered_ns") - column(table, "due_ns")) / 1e6
     assert result.numbers.execute.mean_ms == pytest.approx(latency_ms.mean())
     assert result.numbers.execute.max_ms == latency_ms.max()
@@ -87,7 +89,7 @@ def test_a_final_burst_has_finite_latencies():
 def test_cities_and_regions_map_to_client_sites():
     write([(n, site, "put", n, 1) for n, site in enumerate(["Tokyo", "ap-northeast-1", "Virginia", "Virginia"])])
     assert setup(sites=["us-east-1:3"]).client_sites == ("ap-northeast-1", "us-east-1a")
-    _, table = measure(plan(setup(client_sites=["us-east-1:2", "Tokyo"]))[0])
+    table = measure(plan(setup(client_sites=["us-east-1:2", "Tokyo"]))[0]).operations
     assert column(table, "site").tolist() == [2, 2, 0, 1]
 
 
@@ -112,7 +114,8 @@ def test_contradictory_settings_are_rejected(row, changes, cause):
 
 def test_sweeps_and_searches_cycle_through_each_sites_rows():
     run = plan(setup(load_rates=[100]))[-1]
-    result, table = measure(run)
+    result = measure(run)
+    table = result.operations
     keys = column(table, "key")[column(table, "site") == 1].tolist()
     assert not result.violated and keys[:30] == [row[3] for row in ROWS if row[1] == SITES[1]] * 3
     probe = searches(prepare(make_throughput(DATA)))[0].settings(500)
@@ -121,8 +124,9 @@ def test_sweeps_and_searches_cycle_through_each_sites_rows():
 
 def test_failover_replays_the_trace():
     write([(50 * n, SITES[n % 3], "put", n, 1) for n in range(200)])
-    result, table = run_trial(trials(prepare_failover(DATA))[0], lambda: False)
-    assert len(table) == 200 and 500 < result.cost.outages["ALL"].unavailable_ms < math.inf
+    result = run_trial(trials(prepare_failover(DATA))[0])
+    table = result.operations
+    assert len(table) == 200 and 500 < result.impact.outages["ALL"].unavailable_ms < math.inf
 
 
 @pytest.mark.slow

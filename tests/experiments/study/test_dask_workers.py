@@ -4,7 +4,7 @@ from contextlib import closing
 
 import pytest
 
-from consensus_bench.experiments.study.dask_executor import Cluster
+from consensus_bench.lab.cluster import Cluster
 
 
 @pytest.mark.slow

@@ -25,7 +25,6 @@ from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.study.tasks import CapacitySearch, FaultTrial, Simulation
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.report.common.formatting import display_name
@@ -38,6 +37,7 @@ from consensus_bench.report.memo import remembering
 from consensus_bench.report.study.extents import value_words
 from consensus_bench.report.study.sites import site_tables
 from consensus_bench.simulation.faults import Nemesis
+from consensus_bench.simulation.processes import Simulation
 from consensus_bench.simulation.workload import Workload
 
 SHARED = {"protocols": ["raft", "epaxos"], "sites": "Virginia,Dublin,Tokyo", "jobs": 1}

@@ -147,5 +147,5 @@ def test_the_manuals_calibration_returns_the_measurement(measured_ops: float) ->
         "warmup": 0.3,
         "duration": 0.3 + 8000 / measured_ops,
     }
-    result, _ = measure(plan(prepare(Scenario.of(benchmark, "")))[0])
+    result = measure(plan(prepare(Scenario.of(benchmark, "")))[0])
     assert result.numbers.throughput_ops == pytest.approx(measured_ops, rel=0.1)

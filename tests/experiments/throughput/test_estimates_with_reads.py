@@ -9,10 +9,11 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, is_hosted, make_options, protocol_names
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import NEVER, column
+from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, as_variant
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
 
 
@@ -38,6 +39,7 @@ def test_the_probes_of_every_variant_are_served(name, options):
     assert searches
     for probe in (probe for search in searches for probe in probes(search)):
         light = replace(probe, workload=replace(probe.workload, rate=30), warmup_s=0, duration_s=0.3, drain_s=5)
-        result, operations = run_and_check("probe", World(light), lambda: False)
+        result = run_and_check(World(light))
+        operations = result.operations
         assert result.numbers, result.checks
         assert len(operations) and (column(operations, "answered_ns") != NEVER).all()

@@ -10,12 +10,13 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.backlog import Backlog, backlog
 from consensus_bench.experiments.metrics.latency import Latencies, Window
-from consensus_bench.experiments.runs.measure import Numbers, Result, measure
+from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.search import Capacity, bottleneck
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
+from consensus_bench.measure.outcome import Numbers, Outcome
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.operations import COLUMNS
 
@@ -45,10 +46,10 @@ class Model:
         cpu = min(1.0, workload.rate / capacity)
         served = min(workload.rate, capacity, self.total)
         if workload.conflict < 100:
-            return Result(run.key, [], numbers(workload.rate, served, cpu * served / min(workload.rate, capacity)))
+            return Outcome([], numbers(workload.rate, served, cpu * served / min(workload.rate, capacity)))
         self.key_loads[run.key] = workload
         p99_ms = 3000.0 if workload.rate > self.smooth else 200.0
-        return Result(run.key, [], numbers(workload.rate, served * (workload.rate <= self.per_key), cpu, p99_ms))
+        return Outcome([], numbers(workload.rate, served * (workload.rate <= self.per_key), cpu, p99_ms))
 
 
 def estimates(result_of, protocol="raft", sweep=False, **scenario):
@@ -102,7 +103,7 @@ class Livelock(Model):
         limit = self.limits[run.settings.options.get("batch_size", 1) > 1]
         is_seen = workload.rate == run.level and (run.purpose == "load" or run.key.startswith("key"))
         if is_seen and workload.keys != "conflict" and workload.rate > limit:  # the probes of a search are too short
-            return Result(run.key, [], numbers(workload.rate, 50.0, 0.3))
+            return Outcome([], numbers(workload.rate, 50.0, 0.3))
         return super().__call__(run)
 
 
@@ -179,6 +180,6 @@ def test_a_key_starves_if_its_writes_finish_only_after_the_load(hot_ms, starves)
 def test_the_simulated_preset_is_limited_by_its_hot_key(protocol, resource):
     scenario = {"protocols": [protocol], "conflict": 4, "profile": {"receive_us": 12}}
     search = scorecard_searches(prepare(make_scenario(scenario)))[0]
-    found = Findings(replace(search, before_sweep=True), lambda run: measure(run)[0]).capacity
+    found = Findings(replace(search, before_sweep=True), lambda run: measure(run)).capacity
     assert found.resource == resource
     assert (found.ops * 0.04 < 200) == (resource == "hot key")

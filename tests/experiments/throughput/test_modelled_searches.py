@@ -12,7 +12,6 @@ from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS
 from consensus_bench.experiments.throughput.run import run_throughput, searches
 from consensus_bench.experiments.throughput.settings import make_throughput
-from consensus_bench.experiments.throughput.tables import write_capacity
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
 

@@ -13,11 +13,11 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.lag import Lag
 from consensus_bench.experiments.runs import probes
-from consensus_bench.experiments.runs.measure import Result
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.search import find_capacity, predicted
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.outcome import Outcome
 
 LAGS_LATE = ROUND | {"protocols": ["epaxos"]}
 """A protocol that does not declare ``paces_catch_up``."""
@@ -29,7 +29,7 @@ def with_lag(found, must_keep_up=()):
 
 
 def system(probe_at):
-    return lambda run: Result(run.key, [], probe_at(run.settings.workload.rate).numbers)
+    return lambda run: Outcome([], probe_at(run.settings.workload.rate).numbers)
 
 
 def test_each_test_that_a_docstring_names_exists():
@@ -95,7 +95,7 @@ def behind_a_late_lag(run):
     if overload > 0 and not lags:
         served *= 0.85  # the responses to the clients of C wait
     found = probe(run.level / slowdown, served / slowdown, **used, for_quorum={"link": 0.1})
-    return Result(run.key, [], (with_lag(found) if overload > 0 else found).numbers)
+    return Outcome([], (with_lag(found) if overload > 0 else found).numbers)
 
 
 def test_a_search_and_an_estimate_and_their_sweeps_measure_after_the_lag():
@@ -180,7 +180,7 @@ def test_catch_up_is_checked_at_full_scale(protocol, lags, expected):
         slowdown = run.level / run.settings.workload.rate
         served = min(run.level, 6250 if slowdown > 1 else 5000)
         found = probe(run.level / slowdown, served / slowdown, network_card=served / 6250)
-        return Result(run.key, [], (with_lag(found) if lags and run.level > 6250 else found).numbers)
+        return Outcome([], (with_lag(found) if lags and run.level > 6250 else found).numbers)
 
     scenario = make_scenario(ROUND | {"protocols": [protocol]})
     [search] = [each for each in scorecard_searches(prepare(scenario)) if each.as_configured]
@@ -201,7 +201,7 @@ def bursty(at_random, **settings):
     def result_of(run):
         rate = run.settings.workload.rate
         found = probe(rate, min(rate, 100), min(1, rate / 100)) if run.settings.is_paced else at_random(rate)
-        return Result(run.key, [], found.numbers)
+        return Outcome([], found.numbers)
 
     return Findings(planned(**ROUND | settings), result_of)
 

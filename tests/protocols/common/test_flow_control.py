@@ -43,7 +43,8 @@ def simulate(protocol: str, faults: list[str], rtt_ms: float, **settings: Any) -
     """Run three replicas with clients at the leader. Return the maximum latency (ms) and the repair end times (s)."""
     sites = geography([[rtt_ms * (a != b) for a in range(3)] for b in range(3)], clients=(0,))
     world = loaded(protocol, faults, geography=sites, **settings)
-    result, table = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     assert not [check for check in result.checks if check.verdict == "violated"]
     response_ns = column(table, "answered_ns")
     assert response_ns.min() >= 0

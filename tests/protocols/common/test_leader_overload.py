@@ -16,7 +16,8 @@ SIZE = 10_000
 
 def goodput(protocol, profile, options, rate):
     world = loaded(protocol, profile=profile, options=options, workload=Workload(rate=rate, size=SIZE), duration_s=3)
-    result, table = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     assert [check for check in result.checks if check.verdict == "violated"] == []
     assert len(world.elections) == 1
     response_ns = column(table, "answered_ns")

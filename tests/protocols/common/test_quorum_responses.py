@@ -132,7 +132,7 @@ UNSAFE = f"{raft_mutants.__file__}:CountsItsWholeLog"
 def is_violated(protocol, options, **changes):
     options = {"snapshot_every": 5, "heartbeat_ms": 40, **options}
     scenario = make_scenario(DENSE_FAULTS | {"protocols": [protocol], "options": {"*": options}} | changes)
-    return any(measure(run)[0].violated for run in plan(prepare(scenario)))
+    return any(measure(run).violated for run in plan(prepare(scenario)))
 
 
 @pytest.mark.slow

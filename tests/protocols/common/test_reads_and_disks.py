@@ -103,7 +103,8 @@ def simulated_read_medians_ms(protocol, reads, fsync_ms, conflict):
     given = {"sites": "Virginia,Ohio,Montreal", "protocols": protocol.name, "runs": 1, "no_sweeps": True, "rate": 400}
     given |= {"read_percent": 60, "conflict": conflict, "duration": 1.2, "warmup": 0.4}
     given |= {"profile": {"fsync_ms": fsync_ms}, "options": {"*": {"reads": reads}}}
-    result, table = measure(plan(prepare(make_scenario(given)))[0])
+    result = measure(plan(prepare(make_scenario(given)))[0])
+    table = result.operations
     assert not result.violated
     table = table[is_of_kind(table, "read") & (column(table, "due_ns") > 4e8)]
     return [np.median(latencies_ns(table[column(table, "site") == site], "execute")) / 1e6 for site in range(3)]

@@ -29,7 +29,7 @@ def run(protocol: str, faults: Sequence[str], seconds: float, size: int = 5, see
         protocol, faults, geography=msgspec.structs.replace(places, **roles), options=options, duration_s=seconds,
         workload=Workload(rate=options.pop("rate", 20), conflict=30.0, reads=0.5, swaps=0.3), seed=seed,
     )  # fmt: skip
-    result, _ = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}, result.checks
     return world
 

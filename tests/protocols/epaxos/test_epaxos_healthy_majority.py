@@ -160,7 +160,8 @@ def test_one_fetch_covers_a_chunk_of_small_commands_except_those_held():
 def latencies_ms(fault, workload, clients, **changes):
     """Return the latencies at the sites other than p0."""
     world = loaded("epaxos", [fault], workload=workload, geography=geography(MATRIX, clients=clients), **changes)
-    result, operations = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    operations = result.operations
     assert [check for check in result.checks if check.verdict == "violated"] == []
     healthy = column(operations, "site") != (clients.index(0) if 0 in clients else -1)
     due, responded = column(operations, "due_ns")[healthy], column(operations, "answered_ns")[healthy]

@@ -133,7 +133,7 @@ def test_random_schedules() -> None:
 def test_clients_retry_after_a_leader_change() -> None:
     faults = ["crash:p0@2+2", "hand-over:leader@6"]
     world = loaded("multi-paxos", faults, options={"epochs": True}, client_timeout_ms=700.0)
-    result, _ = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}
     assert len(world.elections) == 3
     assert (world.operations.column("answered_ns") > 0).all()

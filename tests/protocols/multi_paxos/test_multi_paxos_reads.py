@@ -347,7 +347,7 @@ def world(reads: str, faults: list[str], protocol: str = "multi-paxos", **option
 
 
 def violations(simulation: World) -> set[str]:
-    result, _ = run_and_check("run", simulation, lambda: False)
+    result = run_and_check(simulation)
     return {check.property for check in result.checks if check.verdict == "violated"}
 
 

@@ -252,7 +252,7 @@ def test_random_schedules_with_transfers(settings: dict[str, Any]) -> None:
 
 def run_checked(faults: list[str], protocol: str = "multi-paxos", **settings: Any) -> World:
     world = loaded(protocol, faults, client_timeout_ms=3000.0, **settings)
-    result, _ = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}
     return world
 

@@ -230,7 +230,8 @@ def test_every_request_is_answered_safely_despite_faults(fault, feature):
     scenario = {"version": 4, "protocols": ["raft-hashicorp"], "sites": list(SITES), "leader": A, "no_sweeps": True}
     scenario |= {"faults": FAULTS[fault], "duration": 7, "rate": 20, "read_percent": 40, "client_timeout": 500}
     [run] = plan(prepare(make_scenario(scenario | {"seed": 1, "client_sites": [B, C], "options": {"*": options}})))
-    result, table = run_and_check(run.key, World(run.settings), lambda: False)
+    result = run_and_check(World(run.settings))
+    table = result.operations
     assert [check.property for check in result.checks if check.verdict == "violated"] == []
     due, answered = column(table, "due_ns"), column(table, "answered_ns")
     assert (answered > due).all() and np.median((answered - due)[due > 6e9]) < 300 * MS

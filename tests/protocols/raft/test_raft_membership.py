@@ -661,7 +661,7 @@ def test_spare_servers_replace_members_under_load() -> None:
     world = loaded(
         "raft", [*changes, "crash:p1@4", "crash:p0@7"], options={"first_members": 3}, client_timeout_ms=700.0
     )
-    result, _ = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}
     assert [entry.kind for entry in world.fault_log] == ["change-members", "crash", "change-members", "crash"]
     leaders = [leader for _, leader in world.elections]

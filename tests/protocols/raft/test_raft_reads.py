@@ -190,7 +190,7 @@ def world(reads: str, faults: list[str], protocol: str = "raft", duration_s: flo
 
 
 def violations(simulation: World) -> set[str]:
-    result, _ = run_and_check("run", simulation, lambda: False)
+    result = run_and_check(simulation)
     return {check.property for check in result.checks if check.verdict == "violated"}
 
 

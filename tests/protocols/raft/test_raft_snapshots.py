@@ -165,7 +165,8 @@ FAR_BEHIND = {
 def test_a_lagging_follower_catches_up(name: str, window: int) -> None:
     settings: dict[str, Any] = {"snapshot_every": 40, "window": window}
     world = SoakWorld(loaded("raft", FAR_BEHIND[name], options=settings, drain_s=60.0).settings)
-    result, table = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
+    table = result.operations
     assert {check.verdict for check in result.checks} == {"holds"}
     assert world.converged_ns is not None
     assert len(table) > (60 if window == 1 else 400)

@@ -4,8 +4,9 @@ import pytest
 from health_runs import A, B, C, Run
 
 from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.measure.trial import run_trial
 from consensus_bench.simulation.world import World
 
 MS = 1_000_000
@@ -23,9 +24,9 @@ def planned(faults, seeds=1, duration=3.0, workload=None, protocol="raft-etcd", 
 
 
 def impact(trial):
-    result, _ = run_trial(trial, lambda: False)
-    assert not result.verdict.violated
-    return result.cost
+    result = run_trial(trial)
+    assert not result.violated
+    return result.impact
 
 
 @pytest.mark.parametrize("workload", [{}, {"reads": 0.5}])
@@ -66,7 +67,7 @@ def test_short_fsyncs_block_nothing():
         [trial] = planned(
             ["slow-fsync:all@0.3,factor=1,delay=40ms"], sync_blocks_leader=blocks, sync_blocks_follower=blocks
         )
-        return run_trial(trial, lambda: False)[1].tobytes()
+        return run_trial(trial).operations.tobytes()
 
     assert history(True) == history(False)
 

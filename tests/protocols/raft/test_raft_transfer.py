@@ -176,7 +176,7 @@ def test_random_schedules_with_transfers() -> None:
 
 def run_checked(faults: list[str], **settings: Any) -> World:
     world = loaded("raft", faults, client_timeout_ms=3000.0, **settings)
-    result, _ = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}
     return world
 

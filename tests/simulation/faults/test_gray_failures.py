@@ -24,7 +24,7 @@ FAULTS = {
 
 def checked_world(protocol: str, fault: str) -> World:
     world = loaded(protocol, [fault])
-    result, _ = run_and_check("run", world, lambda: False)
+    result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}
     return world
 

@@ -1,4 +1,4 @@
-"""Finds the number of processor cores that this process may use."""
+"""Finds the number of processor cores that this process may use, and so the number of workers."""
 
 from __future__ import annotations
 
@@ -9,14 +9,22 @@ from pathlib import Path
 from typing import Final
 
 _CGROUP: Final = Path("/sys/fs/cgroup")
+MAX_WINDOWS_PROCESSES: Final = 61
+"""The limit of ``ProcessPoolExecutor`` on Windows."""
 
 
-def usable_cores() -> int:
+def cores() -> int:
     """The number of cores within the process's CPU affinity and its container's quota."""
-    cores = os.cpu_count() or 1
+    count = os.cpu_count() or 1
     if sys.platform == "linux":
-        cores = len(os.sched_getaffinity(0))
-    return min(cores, _quota() or cores)
+        count = len(os.sched_getaffinity(0))
+    return min(count, _quota() or count)
+
+
+def pool_size(jobs: int, tasks: int) -> int:
+    """The number of worker processes for ``tasks`` runs. ``jobs=0`` means one per core."""
+    size = min(jobs or cores(), tasks)
+    return min(size, MAX_WINDOWS_PROCESSES) if sys.platform == "win32" else size
 
 
 def _quota() -> int | None:

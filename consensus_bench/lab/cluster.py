@@ -1,23 +1,31 @@
-"""Executes a study's runs on a Dask cluster. Dask queues the runs and retries those of lost workers."""
+"""Executes a lab's tasks on a Dask cluster. Dask queues them and retries those of lost workers.
+
+A worker needs no access to the output folder. It fills a temporary store, whose files the command adds to its own.
+"""
 
 from __future__ import annotations
 
 import logging
 import re
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import CancelledError
 from contextlib import contextmanager, suppress
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
 from queue import Empty, SimpleQueue
+from tempfile import TemporaryDirectory
 from threading import Lock
 from typing import Any, Final
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.output import write_atomically
 from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
-from consensus_bench.experiments.runs.provenance import versions
-from consensus_bench.experiments.study.spec import RunResult, StudyRun, result_of
-from consensus_bench.experiments.study.tasks import values_of
+from consensus_bench.experiments.runs.provenance import package_hash, versions
+from consensus_bench.lab.store import Store
+from consensus_bench.lab.workers import Call
 
 CONNECT_TIMEOUT_S: Final = 10
 """The timeout for connecting to the scheduler."""
@@ -34,14 +42,14 @@ _ADDRESS_HINT: Final = "give the address that `dask scheduler` prints, such as t
 
 
 class ClusterFailed(ConfigError):
-    """The cluster cannot finish the study. The runs that it did finish are saved."""
+    """The cluster cannot finish the experiment. The runs that it did finish are saved."""
 
 
 class Cluster:
     """A connection to the Dask scheduler at ``address``. ``announce`` is told of missing workers and idle threads.
 
-    ``lost`` collects the runs that, despite retries, ran out of memory or killed their worker. ``worker_versions``
-    collects the package versions of the workers that returned results.
+    It implements ``Workers``. A task that, despite retries, runs out of memory or kills its worker ends without its
+    simulations. ``worker_versions`` collects the package versions of the workers that returned results.
     """
 
     def __init__(self, address: str, announce: Callable[[str], None] = lambda _text: None) -> None:
@@ -58,13 +66,13 @@ class Cluster:
         self._address = address
         self._announce = announce
         self._has_noted_threads = False
-        self.lost: list[StudyRun] = []
+        self._pending: dict[Any, Call] = {}
+        self._done: SimpleQueue[Any] = SimpleQueue()
+        self._errors: list[str] = []
         self.worker_versions: list[dict[str, str]] = []
 
-    @property
-    def processes(self) -> int:
-        """The current number of workers, each of which executes one run at a time."""
-        return self._count_workers()
+    def processes(self, tasks: int) -> int:
+        return min(tasks, max(1, self._count_workers()))
 
     def _count_workers(self) -> int:
         """Also announce idle threads, once."""
@@ -87,49 +95,54 @@ class Cluster:
         finally:
             log.disabled = before
 
-    def do(self, runs: list[StudyRun], save: Callable[[StudyRun, RunResult], None]) -> Generator[StudyRun, None, None]:
-        """Execute ``runs``, yielding each after saving it locally. Workers need no access to the study's folder."""
+    def start(self, store: Store, calls: Sequence[Call]) -> None:
+        with self._connected():
+            # The user's source files are sent once, not with each task.
+            code = self._client.submit(bytes, msgspec.msgpack.encode((package_hash(), pinned_snapshots())))
+            for call in calls:
+                work = partial(_simulated_files, call.work, store, call.task)
+                future = self._client.submit(work, code, pure=False, priority=call.task.weight, retries=RETRIES)
+                call.is_started = True
+                self._pending[future] = call
+                future.add_done_callback(self._done.put)
+
+    def finish_one(self, store: Store, awaited: Call) -> Call:
+        """A task that fails does not stop the others. ``ClusterFailed`` follows the last of them."""
         import distributed
 
-        futures: dict[Any, StudyRun] = {}
-        completed: SimpleQueue[Any] = SimpleQueue()
-        errors: list[str] = []
-        try:
+        assert store.path is not None
+        while self._pending:
+            future = self._next()
+            call = self._pending.pop(future)
             with self._connected():
-                # The user's source files are sent once, not with each run.
-                code = self._client.submit(bytes, msgspec.msgpack.encode(pinned_snapshots()))
-                for run in runs:
-                    future = self._client.submit(_result, run, code, key=run.key, priority=run.weight, retries=RETRIES)
-                    futures[future] = run
-                    future.add_done_callback(completed.put)
-            while futures:
-                future = self._next(completed)
-                run = futures.pop(future)
-                with self._connected():
-                    error = future.exception()
-                    response = future.result() if error is None or future.cancelled() else None
-                if response is not None:
-                    result, package_versions = response
-                    if package_versions not in self.worker_versions:
-                        self.worker_versions.append(package_versions)
-                    save(run, result)
-                    yield run
-                elif isinstance(error, distributed.KilledWorker | MemoryError):
-                    self.lost.append(run)
-                else:
-                    errors.append(f"a worker cannot run {run.work.protocol}: {error}")
-        finally:
-            for future in futures:
-                future.release()
-        if errors:
-            raise ClusterFailed(f"--dask: {errors[0]}")
+                error = future.exception()
+                response = future.result() if error is None or future.cancelled() else None
 
-    def _next(self, completed: SimpleQueue[Any]) -> Any:
+            if response is not None:
+                files, package_versions = response
+                if package_versions not in self.worker_versions:
+                    self.worker_versions.append(package_versions)
+                for name, data in files.items():
+                    write_atomically(store.path / Path(name).name, data)
+            elif not isinstance(error, distributed.KilledWorker | MemoryError):
+                self._errors.append(f"a worker cannot simulate a run: {error}")
+                continue
+            call.result = call.work(store.closed(), call.task)
+            return call
+        raise ClusterFailed(f"--dask: {self._errors[0]}")
+
+    def stop(self) -> None:
+        for future in self._pending:
+            future.release()
+        self._pending.clear()
+        self._done = SimpleQueue()
+
+    def _next(self) -> Any:
         """Wait for the next completed future."""
         was_empty = False
         while True:
             with suppress(Empty):
-                future = completed.get(timeout=POLL_S)
+                future = self._done.get(timeout=POLL_S)
                 if not self.worker_versions:  # the workers may have only just joined
                     self._count_workers()
                 return future
@@ -149,10 +162,14 @@ class Cluster:
             raise ClusterFailed(f"--dask {self._address}: the scheduler was lost or cancelled the runs") from error
 
 
-def _result(run: StudyRun, code: bytes) -> tuple[RunResult, dict[str, str]]:
-    """Execute ``run`` on a worker. ``code`` holds the user's sources as bytes, which Dask passes on unchanged."""
-    with _RUN_LOCK, pinned(msgspec.msgpack.decode(code, type=dict[str, Snapshot])):
-        if run.work.name() != run.key:
-            raise ConfigError("it has a different version of consensus-bench; install this version and restart it")
-        with_own_values = msgspec.structs.replace(run, values=values_of(run.work))  # a worker has its own environment
-        return result_of(with_own_values), versions()
+def _simulated_files(
+    work: Callable[[Store, Any], Any], store: Store, task: Any, code: bytes
+) -> tuple[dict[str, bytes], dict[str, str]]:
+    """Execute ``task`` on a worker. ``code`` holds the user's sources as bytes, which Dask passes on unchanged."""
+    package, sources = msgspec.msgpack.decode(code, type=tuple[str, dict[str, Snapshot]])
+    if package != package_hash():
+        raise ConfigError("it has a different version of consensus-bench; install this version and restart it")
+    with _RUN_LOCK, pinned(sources), TemporaryDirectory() as folder:
+        work(replace(store, path=Path(folder)), task)
+        operations_first = sorted(Path(folder).iterdir(), reverse=True)
+        return {file.name: file.read_bytes() for file in operations_first}, versions()

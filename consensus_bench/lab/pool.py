@@ -8,7 +8,7 @@ import pickle
 import signal
 import sys
 import threading
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager, nullcontext, suppress
@@ -61,6 +61,9 @@ _idle_pools: Final[ContextVar[list[_Pool] | None]] = ContextVar("idle_pools", de
 @contextmanager
 def reusing_workers() -> Iterator[None]:
     """Within the block, workers that have finished their tasks wait for the next call of ``submitted``."""
+    if _idle_pools.get() is not None:
+        yield
+        return
     idle: list[_Pool] = []
     token = _idle_pools.set(idle)
     try:
@@ -84,11 +87,20 @@ def _take_idle_pool(jobs: int, tasks: int) -> _Pool | None:
 def submitted(
     function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int
 ) -> Iterator[tuple[list[Future[T]], Callable[[], None]]]:
-    """Start ``function(*task)`` for each task. Yield the futures, and a function that makes ``cancelled`` true.
+    """Start ``function(*task)`` for each task. Yield the futures, and a function that makes ``cancelled`` true."""
+    tasks = list(work)
+    with open_pool(function, tasks, jobs) as (submit, stop):
+        yield submit(tasks), stop
+
+
+@contextmanager
+def open_pool(
+    function: Callable[..., T], tasks: Sequence[tuple[Any, ...]], jobs: int
+) -> Iterator[tuple[Callable[[Iterable[tuple[Any, ...]]], list[Future[T]]], Callable[[], None]]]:
+    """Like ``submitted``, but yield a function that submits ``tasks``, and later more of their like.
 
     Leaving the block cancels the remaining tasks and waits for those that have started.
     """
-    tasks = list(work)
     program = pickle.dumps((function, pinned_snapshots()))
     # A pickle names the module of each class and function, so this finds those of the user's script.
     needs_script = any(b"__main__" in pickle.dumps(each) for each in (function, *tasks))
@@ -98,12 +110,17 @@ def submitted(
         pool = _Pool(jobs, program)
     other_program = None if program == pool.program else program
 
+    futures: list[Future[T]] = []
+
+    def submit(work: Iterable[tuple[Any, ...]]) -> list[Future[T]]:
+        with _sigint_deferred(), nullcontext() if needs_script else _main_module_hidden():
+            added = [pool.executor.submit(_call, other_program, *task) for task in work]
+        futures.extend(added)
+        return added
+
     is_reusable = False
     try:
-        main_module = nullcontext() if needs_script else _main_module_hidden()
-        with _sigint_deferred(), main_module:
-            futures = [pool.executor.submit(_call, other_program, *task) for task in tasks]
-        yield list(futures), pool.stop.set
+        yield submit, pool.stop.set
         is_reusable = not pool.stop.is_set() and all(map(_has_succeeded, futures))
     except BrokenProcessPool as error:
         raise WorkerDied(

@@ -1,0 +1,294 @@
+"""The folder of a study. Unlike others, it keeps its store, may be shared by shards, and accepts a larger study."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import msgspec
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.input_records import relative_name
+from consensus_bench.contract.output import check_output, writing
+from consensus_bench.contract.shell import quoted
+from consensus_bench.contract.user_code import pinned
+from consensus_bench.experiments.config.chosen import CHOSEN, stated_values
+from consensus_bench.experiments.config.ignored import for_manifest
+from consensus_bench.experiments.config.profile_tables import resolved
+from consensus_bench.experiments.config.scenario import Scenario, read_toml, scenario_toml
+from consensus_bench.experiments.metrics.intervals import MAX_RUNS, more_seeds
+from consensus_bench.experiments.runs.in_memory import held_in
+from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, Violation
+from consensus_bench.experiments.runs.measure import NO_ERROR
+from consensus_bench.experiments.runs.other_releases import other_release
+from consensus_bench.experiments.runs.patches import patches_of
+from consensus_bench.experiments.runs.provenance import versions
+from consensus_bench.experiments.study.parts import Part, latency_parts
+from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.experiments.study.spec import (
+    KIND,
+    Study,
+    identity_of,
+    more_for_precision,
+    violation,
+)
+from consensus_bench.experiments.study.store import (
+    RESULTS,
+    RUN_FILES,
+    SHARD_TABLE,
+    how_to_finish,
+    stored,
+    stored_keys,
+    write_results,
+)
+from consensus_bench.folder.files import STUDY_FILES
+from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
+from consensus_bench.folder.tables import write_tables
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.lock import is_unlocked, locked
+from consensus_bench.lab.output_folder import FOLDER, different, named_folders, new_folder
+from consensus_bench.lab.store import Store
+from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE
+
+
+class Executed(NamedTuple):
+    """A study with the seeds that its precision has added, and those runs that killed their process."""
+
+    study: Study
+    lost: Sequence[Part] = ()
+    is_reused: bool = False
+
+
+class StudyFolder:
+    """Implements ``conduct.Folder``. ``workers`` lists the package versions of Dask's workers, as they respond."""
+
+    outcome: RunOutcome
+    """That of this shard, once it has ended."""
+
+    def __init__(self, study: Study, out: str, shard: tuple[int, int], workers: Sequence[dict[str, str]]) -> None:
+        self.path = Path(out) if out else _earlier_folder(study) or new_folder(study.name)
+        self._study = study
+        self._shard = shard
+        self._is_whole = shard[1] == 1
+        self._workers = workers
+        self._started = time.monotonic()
+        self._shard_mark = self.path / RUN_FILES / ".sharded"
+        """Exists from a shard that runs a user's code until a merge that finds the same values in all runs."""
+
+    def is_complete(self) -> bool:
+        """Even with all runs stored, the table may lack those of a merged shard, or further combinations."""
+        return False
+
+    @contextmanager
+    def opened(self) -> Iterator[Store]:
+        folder = self.path
+        with locked(folder, self._shard), pinned(self._study.sources):
+            if self._is_whole:
+                _drop_unrepeatable_runs(self._study, folder)
+            study = with_stored_seeds(self._study, folder)
+            _check_folder(study, folder)
+            if self._is_whole and not self._shard_mark.exists():
+                _check_values(study, folder)
+            keeps_scenario = _has_users_scenario(folder, study)
+
+            for name in (RUN_FILES, RESULTS):
+                (folder / name).mkdir(exist_ok=True)
+            if not self._is_whole and any(run.values for run in study.runs.values()):
+                self._shard_mark.touch()
+            if {run.key for run in study.shard(*self._shard)} - stored_keys(folder):
+                self._write_manifest(Executed(study))
+            with writing(folder) as stage:
+                study.inputs.write(study.identity(), stage, folder)
+                if not keeps_scenario:
+                    write_tables(stage, {SCENARIO_FILE: scenario_toml(study.identity() | _chosen(study))})
+            yield Store(folder / RUN_FILES)
+
+    def finish(self, results: Executed, lab: Lab) -> None:
+        """Write this shard's table, and the manifest of all shards."""
+        study = results.study
+        write_results(study, self.path, self._shard)
+        if names := _names_with_other_values(study, self.path):  # only now, because other shards may have run meanwhile
+            study = _with_warning_of_values(study, names)
+        elif self._is_whole:
+            self._shard_mark.unlink(missing_ok=True)
+        self.outcome = self._outcome_of(study.shard(*self._shard), results)
+        self._write_manifest(results._replace(study=study))
+
+    def _outcome_of(self, runs: Iterable[Part], executed: Executed) -> RunOutcome:
+        violations: list[Violation] = []
+        undecided: list[str] = []
+        finished = 0
+        for found in filter(None, (stored(self.path, run.key) for run in runs)):
+            finished += 1
+            violations += found.violations
+            undecided += (
+                f"{v.protocol}, seed {v.seed}, {v.purpose}: {v.property}: {v.detail}" for v in found.undecided
+            )
+        cause = "its process ended abruptly, perhaps for lack of memory"
+        violations += [violation(run, NO_ERROR, cause) for run in executed.lost]
+        return RunOutcome(self.path, violations, undecided, finished, reused=executed.is_reused)
+
+    def _write_manifest(self, executed: Executed) -> None:
+        study = executed.study
+        before = (read_manifest(self.path) or {}).get("worker_versions", [])
+        seen = [*before, *(each for each in self._workers if each not in before)]
+        while True:
+            result = self._outcome_of(study.runs.values(), executed)
+            manifest = _manifest(study, self._started, result)
+            write_manifest(self.path, manifest | ({"worker_versions": seen} if seen else {}))
+            # Repeat if the last shard finished meanwhile, because this write may have replaced its final manifest.
+            if result.runs == len(study.runs) or not all(stored(self.path, key) for key in study.runs):
+                return
+
+
+def with_stored_seeds(study: Study, folder: Path) -> Study:
+    """Add the runs that the requested precision needs, as far as the finished ones in ``folder`` tell."""
+    while more := more_for_precision(study, partial(stored, folder)):
+        study = more
+    return study
+
+
+def _drop_unrepeatable_runs(study: Study, folder: Path) -> None:
+    """Delete an earlier call's runs of this study if no source describes its code, which may thus have changed."""
+    identity = msgspec.json.decode(msgspec.json.encode(study.identity()))  # tuples become lists, as in a manifest
+    earlier = (read_manifest(folder) or {}).get("scenario", {})
+    is_unrepeatable = held_in((earlier, identity)) or any(patches_of(study.data.get("protocols", Scenario().protocols)))
+    if is_unrepeatable and not different(earlier, identity):
+        for file in (folder / RUN_FILES).glob("*.msgpack"):
+            file.unlink()
+
+
+def _earlier_folder(study: Study) -> Path | None:
+    """Find the newest folder under ``results/runs`` that holds this study, finished or not, and can be written."""
+    identity = msgspec.json.decode(msgspec.json.encode(study.identity()))  # tuples become lists, as in a manifest
+    for folder in named_folders(study.name):
+        found = read_manifest(folder) or {}
+        same = found.get("kind") == KIND and found["scenario"] == identity
+        if same and found["code"]["sha256"] == study.code["sha256"] and is_unlocked(folder):
+            with suppress(ConfigError):  # an input file has changed, or the user has edited the folder
+                _check_folder(with_stored_seeds(study, folder), folder)
+                _check_values(study, folder)
+                _has_users_scenario(folder, study)
+                return folder
+    return None
+
+
+def _check_folder(study: Study, folder: Path) -> None:
+    """Raise ``ConfigError`` if the folder holds anything but this study or a subset of its runs."""
+    manifest = read_manifest(folder)
+    check_output(folder, MANIFEST, *STUDY_FILES)
+    if (folder / FOLDER).exists() or (manifest is not None and manifest.get("kind") != KIND):
+        raise ConfigError(f"out '{folder}': holds a run of another kind; choose another folder")
+    tables = folder / RESULTS
+    files = {path for path in (tables, folder / RUN_FILES) if path.exists() and not path.is_dir()}
+    # pandas reads every visible file in this folder as part of the results table.
+    files |= {path for path in tables.glob("[!.]*") if not SHARD_TABLE.fullmatch(path.name)}
+    if files:
+        name = min(files).relative_to(folder)
+        raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {name}")
+    check_output(folder, f"{RESULTS}/*.parquet")
+    others = len(stored_keys(folder) - study.runs.keys() - _of_further_seeds(study, folder))
+    if others and manifest and other_release(manifest):
+        raise ConfigError(f"out '{folder}': holds runs that cannot be reused; {how_to_finish(folder)}")
+    if others:
+        raise ConfigError(
+            f"out '{folder}': holds {others} runs with other settings or other code; choose another folder or remove "
+            "this one"
+        )
+
+
+def _of_further_seeds(study: Study, folder: Path) -> set[str]:
+    """Return the keys of all runs that the precision may add, if an unreadable run hides which of them it did."""
+    if not study.setups or all(stored(folder, key) for key in stored_keys(folder) & study.runs.keys()):
+        return set()
+    possible = (latency_parts(setup, more_seeds(setup.scenario.seeds, MAX_RUNS)) for setup in study.setups)
+    return {part.key for parts in possible for part in parts}
+
+
+def _names_with_other_values(study: Study, folder: Path) -> str:
+    """Name the user's classes and processes that had other values in a finished run than they have now."""
+    finished = ((run, found) for run in study.runs.values() if run.values and (found := stored(folder, run.key)))
+    names = {name for run, found in finished for name, _ in set(run.values) - set(found.values)}
+    return ", ".join(sorted(names))
+
+
+def _check_values(study: Study, folder: Path) -> None:
+    """Raise ``ConfigError`` if the folder holds runs in which the user's code had other values."""
+    if names := _names_with_other_values(study, folder):
+        raise ConfigError(
+            f"out '{folder}': holds runs with other values in {names}; choose another folder or remove this one"
+        )
+
+
+def _with_warning_of_values(study: Study, names: str) -> Study:
+    """Warn that shards had other values. They are accepted, because the difference may be only a shard's number."""
+    warning = (
+        f"the results include runs with other values in {names}; unless only a shard's number or the like differs, "
+        "repeat the study in a new folder"
+    )
+    warn_once(warning)
+    return msgspec.structs.replace(study, ignored=(*study.ignored, warning))
+
+
+def _has_users_scenario(folder: Path, study: Study) -> bool:
+    """Whether the user wrote or edited the folder's scenario file, which must then not be overwritten.
+
+    Raises ``ConfigError`` if such a file describes a different study.
+    """
+    try:
+        check_output(folder, SCENARIO_FILE)
+    except ConfigError:
+        with suppress(ConfigError):
+            saved = read_toml(folder / SCENARIO_FILE, lambda _text: None, lambda _data: StudyOptions)
+            written = identity_of(StudyOptions.of(stated_values(saved, {}, keeps_lengths=False)).data)
+            stated = stated_values(study.identity() | _chosen(study), {}, keeps_lengths=False)
+            file_profile, study_profile = (resolved(data.get("profile", DEFAULT_PROFILE)) for data in (written, stated))
+            may_differ = {"name", "defaults", "profile", *study.for_limits.difference(written)}
+            if file_profile == study_profile and set(different(written, stated)) <= may_differ:
+                return True
+        raise
+    return False
+
+
+def _manifest(study: Study, started: float, result: RunOutcome) -> dict[str, Any]:
+    return {
+        "format": MANIFEST_FORMAT,
+        "kind": KIND,
+        "name": study.name,
+        "wall_seconds": round(time.monotonic() - started, 3),
+        "command": quoted("consensus-bench", "study", relative_name(str(result.folder / SCENARIO_FILE))),
+        "complete": result.runs == len(study.runs),
+        "runs": result.runs,
+        "planned_runs": len(study.runs),
+        "violations": result.violations,
+        "undecided": result.undecided,
+        "shares": _shares(study),
+        "leaderless": study.leaderless,
+        **({"counts_replies": study.counts_replies} if study.counts_replies else {}),
+        "code": study.code,
+        "versions": versions(),
+        "scenario": study.identity(),
+        **_chosen(study),
+        **({"workload_reading": study.reading} if study.reading else {}),
+        **({"setup": study.setup} if study.setup else {}),
+        **({"roles": study.roles} if study.roles else {}),
+        **for_manifest(study.ignored),
+    }
+
+
+def _chosen(study: Study) -> dict[str, Any]:
+    return {CHOSEN: study.chosen} if study.chosen else {}
+
+
+def _shares(study: Study) -> dict[str, float] | None:
+    """Return the weight of each client site, or None if the weights differ between runs."""
+    scenarios = (run.scenario for run in study.runs.values() if run.latency_run)
+    found = dict.fromkeys(pair for each in scenarios if isinstance(each, Scenario) for pair in each.shares.items())
+    shares = dict(found.keys())
+    return shares if len(shares) == len(found) else None

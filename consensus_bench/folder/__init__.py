@@ -1,0 +1,1 @@
+"""The files of an output folder: their names, the manifest and the tables."""

@@ -1,0 +1,271 @@
+"""The folder of one scenario's results.
+
+An interrupted folder with the same scenario and code is resumed. A complete one is reused only if ``out`` names it.
+Until it is complete, ``.parts`` holds the store, and ``.parts/run.json`` says whose it is. The tables are written at
+the end, followed by the manifest, which records whether the folder is complete.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.files import path_exists
+from consensus_bench.contract.output import check_output, publish, write_atomically, write_error
+from consensus_bench.experiments.config.input_names import with_given_names
+from consensus_bench.experiments.runs.in_memory import is_same_setting
+from consensus_bench.experiments.runs.other_releases import how_to_continue, other_release, this_release
+from consensus_bench.experiments.runs.provenance import versions
+from consensus_bench.experiments.runs.used_inputs import UsedInputs
+from consensus_bench.folder.files import PROCESS_FILES
+from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
+from consensus_bench.folder.tables import Results, Tables, write_tables
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.lock import is_unlocked, locked
+from consensus_bench.lab.store import Simulator, Store
+from consensus_bench.measure.simulate import simulate
+from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+
+RUNS: Final = Path("results/runs")
+FOLDER: Final = ".parts"
+_FILES: Final = ("*.msgpack", "*.npy", "*.new", "run.json")
+
+
+class Claim(msgspec.Struct, frozen=True):
+    """Identifies the experiment that owns a folder. ``code`` is the hash of the source code."""
+
+    scenario: dict[str, Any]
+    code: str
+    created: str
+    release: str = ""
+
+
+class OutputFolder:
+    """Implements ``conduct.Folder`` for an experiment that returns ``Results``, or None if too few runs are finished.
+
+    ``scenario`` and ``code["sha256"]`` identify the experiment. ``out`` overrides the default folder, which is named
+    after the time and ``name``. ``files`` lists all possible outputs. ``saved`` are the files that describe the
+    scenario, and ``inputs`` are recorded for a repeat without the user's files.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        scenario: dict[str, Any],
+        code: dict[str, Any],
+        out: Path | str | None = None,
+        files: Sequence[str] = (),
+        *,
+        saved: Tables | None = None,
+        inputs: UsedInputs | None = None,
+        simulator: Simulator = simulate,
+    ) -> None:
+        self._name = name
+        self._code = code
+        self._files = files
+        self._saved = saved or {}
+        self._inputs = inputs
+        self._simulator = simulator
+        self._claim = Claim(scenario, code["sha256"], datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"), this_release())
+        self._started = time.monotonic()
+        self._written: Tables = {}
+
+        self.path = Path(out) if out else self._unfinished() or new_folder(name)
+        self._parts = self.path / FOLDER
+        self.stage = self._parts / "staging"
+        """Holds the new files until they are published."""
+
+    def _unfinished(self) -> Path | None:
+        """Find the newest unlocked folder in ``results/runs`` with an interrupted run of this scenario and code."""
+        return next(
+            (each for each in named_folders(self._name) if self._owns(_claim(each)) and is_unlocked(each)), None
+        )
+
+    def _owns(self, claim: Claim | None) -> bool:
+        own = self._claim
+        return claim is not None and claim.code == own.code and not different(claim.scenario, own.scenario)
+
+    def is_complete(self) -> bool:
+        manifest = read_manifest(self.path) or {}
+        code = manifest.get("code")
+        if not (isinstance(code, dict) and code.get("sha256") == self._claim.code and manifest["complete"]):
+            return False
+        return with_given_names(manifest["scenario"]) == with_given_names(self._claim.scenario)
+
+    @contextmanager
+    def opened(self) -> Iterator[Store]:
+        scenario = self._claim.scenario
+        check_folder_matches(self.path, scenario)
+        check_output(self.path, *self._files, *(PROCESS_FILES if scenario.get("processes") else ()))
+
+        with locked(self.path):
+            check_folder_matches(self.path, scenario)  # the folder may have changed before the lock was acquired
+            self._take_over()
+            shutil.rmtree(self.stage, ignore_errors=True)  # left over from a killed process
+            self.stage.mkdir()
+            try:
+                if self._inputs:
+                    self._inputs.write(scenario, self.stage, self.path)
+                write_tables(self.stage, self._saved)
+                yield Store(self._parts, self._claim.code, self._simulator)
+            finally:
+                shutil.rmtree(self.stage, ignore_errors=True)
+                with suppress(OSError):  # it holds runs, or a file of the user's
+                    self._parts.rmdir()
+
+    def _take_over(self) -> None:
+        """Continue this experiment's store. One that other code wrote is discarded."""
+        known = _claim(self.path)
+        if known and self._owns(known):
+            self._claim = known
+        else:
+            if known and (release := _other_writer(self.path)):
+                warn_once(f"{self.path}: {release} began this run, so it starts again")
+            self._clear()
+        try:
+            self._parts.mkdir(exist_ok=True)
+            write_atomically(self._parts / "run.json", msgspec.json.encode(self._claim))
+        except OSError as error:
+            raise write_error(self.path, error) from error
+
+    def _clear(self) -> None:
+        for pattern in _FILES:
+            for part in sorted(self._parts.glob(pattern)):
+                part.unlink()
+
+    def draft(self, tables: Tables) -> Path:
+        """Write those ``tables`` that are new to ``stage``, and return that."""
+        new = {name: table for name, table in tables.items() if self._written.get(name) is not table}
+        write_tables(self.stage, new)
+        self._written |= new
+        return self.stage
+
+    def finish(self, results: Results | None, lab: Lab) -> None:
+        """Publish the tables and then the manifest. A complete folder needs its store no longer."""
+        is_complete = not lab.is_closed
+        obsolete = [file for file in self._files if file.endswith(".csv")]  # which must not pass for this run's
+        publish(self.draft(results.tables if results else {}), self.path, obsolete if is_complete else ())
+        if results is None:
+            return
+
+        manifest = {
+            "format": MANIFEST_FORMAT,
+            "name": self._name,
+            "created": self._claim.created,
+            "wall_seconds": round(time.monotonic() - self._started, 3),
+            "complete": is_complete,
+            "runs": results.runs if is_complete else lab.finished,
+            "planned_runs": results.runs if is_complete else lab.planned,
+            "code": {"version": this_release(), **self._code},
+            "versions": versions(),
+            "scenario": self._claim.scenario,
+        }
+        write_manifest(self.path, manifest | results.manifest)
+        if is_complete:
+            self._clear()
+
+
+def _claim(folder: Path) -> Claim | None:
+    try:
+        return msgspec.json.decode((folder / FOLDER / "run.json").read_bytes(), type=Claim)
+    except (FileNotFoundError, NotADirectoryError, msgspec.MsgspecError):
+        return None
+
+
+def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
+    """Raise ``ConfigError`` unless ``folder`` is unused or belongs to ``scenario``."""
+    try:
+        if path_exists(folder) and not folder.is_dir():
+            raise ConfigError(f"out '{folder}': is a file; expected a folder")
+    except OSError as error:  # an invalid file name
+        raise ConfigError(f"out '{folder}': cannot be a folder: {error.strerror}; choose another path") from error
+
+    claim = _claim(folder)
+    manifest = read_manifest(folder)
+    outputs = [MANIFEST]
+    if claim is None:
+        outputs += [f"{FOLDER}/{name}" for name in _FILES if name != "*.new"]
+    check_output(folder, *outputs)
+    if claim is None and manifest is None and (folder / "report.html").exists():  # another command's report
+        raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move report.html")
+
+    if claim:
+        stored = claim.scenario
+    elif manifest:
+        stored = manifest["scenario"]
+    else:
+        stored = scenario
+
+    differences = different(stored, scenario)
+    if differences:
+        raise _different_run_error(folder, manifest, differences)
+
+
+def _different_run_error(folder: Path, manifest: dict[str, Any] | None, differences: Iterable[str]) -> ConfigError:
+    detail = f" (it differs in {', '.join(differences)})"
+    advice = "choose another folder or remove this one"
+
+    release = _other_writer(folder)
+    if release:
+        # The records of these kinds differ between releases even for the same input.
+        is_opaque = manifest is None or manifest.get("kind") in ("elections", "reproduce")
+        if is_opaque:
+            detail = ""
+        detail = f", written by {release}{detail}"
+        advice = how_to_continue(folder, manifest or {})
+    return ConfigError(f"out '{folder}': holds a different run{detail}; {advice}")
+
+
+def check_has_tables(folder: Path) -> None:
+    """Raise ``ConfigError`` if the run in ``folder`` is in progress, or was killed before it wrote any table."""
+    if read_manifest(folder) is None and _claim(folder) is not None:
+        release = _other_writer(folder)
+        advice = f"{release} began it; {how_to_continue(folder, {})}" if release else "repeat its command to resume"
+        raise ConfigError(f"{folder}: the run has no results yet; {advice}")
+
+
+def _other_writer(folder: Path) -> str:
+    """Name the release that last wrote to ``folder``, unless it was this one."""
+    claim = _claim(folder)
+    manifest = read_manifest(folder)
+    if claim is not None and claim.release:
+        return other_release({"code": {"version": claim.release}})
+    return "" if claim is None and manifest is None else other_release(manifest or {})
+
+
+def different(a: dict[str, Any], b: dict[str, Any]) -> list[str]:
+    """The keys in which two scenarios differ. A copy that stands in for a missing file counts as that file."""
+    a, b = with_given_names(a), with_given_names(b)
+    return sorted(key for key in {*a, *b} if not is_same_setting(a.get(key), b.get(key)))
+
+
+def named_folders(name: str) -> list[Path]:
+    """Return the folders that ``new_folder`` has created for ``name``, the newest first."""
+    return sorted(RUNS.glob(f"*-{name}"), reverse=True)
+
+
+def new_folder(name: str) -> Path:
+    """Create a unique folder ``results/runs/<time>-<name>``."""
+    stamp = datetime.now().strftime("%Y%m%d-%H%M%S")
+    folder = RUNS / f"{stamp}-{name}"
+    number = 2
+    while True:
+        try:
+            folder.mkdir(parents=True)
+        except OSError as error:
+            if not os.path.lexists(folder):  # on Windows, a file in place of a parent also raises FileExistsError
+                raise write_error(folder, error, "give --out DIR") from error
+            folder = RUNS / f"{stamp}-{number}-{name}"
+            number += 1
+        else:
+            return folder

@@ -1,0 +1,110 @@
+"""Remembers each finished simulation under a hash of its input and the code.
+
+``KEY.msgpack`` holds the result, in MessagePack because JSON cannot represent infinity. ``KEY.npy`` may hold a run's
+operations. The result is written last and atomically. One that cannot be read counts as missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from multiprocessing import parent_process
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, TypeAlias, TypeVar
+
+import msgspec
+
+from consensus_bench.contract.output import atomic, write_atomically
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.pool import cancelled
+from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.run import Run
+from consensus_bench.measure.simulate import simulate
+
+R = TypeVar("R")
+Simulator: TypeAlias = Callable[[Run, Callable[[], bool]], Outcome]
+"""Executes a run, until its second argument returns true. Workers get it as a pickle."""
+
+
+@dataclass
+class Store:
+    """The finished simulations in the folder ``path``. Without one, it remembers nothing."""
+
+    path: Path | None = None
+    code: str = ""
+    """The hash of the code, unless each key covers it."""
+    simulator: Simulator = simulate
+    is_closed: bool = False
+    """A closed store simulates nothing, and returns None for whatever it lacks."""
+    has_missed: bool = False
+    """Whether it has returned None."""
+
+    def closed(self) -> Store:
+        """Return a closed store with the same content."""
+        return replace(self, is_closed=True, has_missed=False)
+
+    def outcome(self, run: Run) -> Outcome | None:
+        """Return the outcome of ``run``, and simulate it first if it is missing."""
+        outcome = self.result(run.key, Outcome, lambda: self._simulated(run))
+        if outcome and self.path and outcome.source:
+            return msgspec.structs.replace(outcome, source=self.file(run.key).with_suffix(".npy"))
+        return outcome
+
+    def result(self, key: str, kind: type[R], compute: Callable[[], R]) -> R | None:
+        """Like ``outcome``, for a simulation that is no ``Run``. ``key`` must cover all inputs of ``compute``."""
+        found = self.recalled(key, kind)
+        if found is not None:
+            return found
+        if self.is_closed:
+            self.has_missed = True
+            return None
+
+        found = compute()
+        if self.path:
+            write_atomically(self.file(key), msgspec.msgpack.encode(found))
+        return found
+
+    def file(self, key: str) -> Path:
+        """Return the file that holds the result ``key``."""
+        assert self.path is not None
+        return self.path / f"{self.code[:12]}{key}.msgpack"
+
+    def _simulated(self, run: Run) -> Outcome:
+        """Return an outcome whose ``source`` says only whether a file has the operations, if there is a folder."""
+        import numpy as np
+
+        outcome = self.simulator(run, cancelled)
+        if not (run.keeps_operations and outcome.numbers):
+            return msgspec.structs.replace(outcome, source=None)
+        if self.path is None:
+            return outcome
+
+        with atomic(self.file(run.key).with_suffix(".npy")) as new, new.open("wb") as file:
+            writer: Any = SimpleNamespace(write=file.write)  # given a real file, NumPy hides why a write failed
+            np.save(writer, outcome.operations)
+        return msgspec.structs.replace(outcome, source=True)
+
+    def recalled(self, key: str, kind: type[R]) -> R | None:
+        """Return the result ``key``, or None if it is missing."""
+        if self.path is None:
+            return None
+        with suppress(FileNotFoundError):
+            return self._decoded(self.file(key), kind)
+        return None
+
+    def _decoded(self, file: Path, kind: type[R]) -> R | None:
+        data = file.read_bytes()
+        try:
+            found = msgspec.msgpack.decode(data, type=kind)
+            if isinstance(found, Outcome) and found.source:
+                import numpy as np
+
+                file = file.with_suffix(".npy")
+                np.load(file)
+        except (msgspec.MsgspecError, ValueError, EOFError, FileNotFoundError):
+            if parent_process() is None:  # a lab looks first, so its workers need not repeat the warning
+                warn_once(f"{file}: cannot be read, so its run counts as unfinished")
+            return None
+        return found

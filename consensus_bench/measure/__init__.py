@@ -1,0 +1,1 @@
+"""Describes a run, simulates it and measures its outcome."""
