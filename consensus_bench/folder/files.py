@@ -1,8 +1,12 @@
 """The files that each kind of folder may get. A clash with a user's file is refused before the first run."""
 
+from pathlib import Path
 from typing import Final
 
 from consensus_bench.contract.output import REPORT, images
+
+RUNS: Final = Path("results/runs")
+"""Holds the folders for which no ``--out`` is given."""
 
 _SIMULATED: Final = (*REPORT, "scenario.toml", "summary.csv", "faults.csv", "checks.json", "operations.parquet")
 COMPARE_FILES: Final = (

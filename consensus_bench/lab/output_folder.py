@@ -26,7 +26,7 @@ from consensus_bench.experiments.runs.in_memory import is_same_setting
 from consensus_bench.experiments.runs.other_releases import how_to_continue, other_release, this_release
 from consensus_bench.experiments.runs.provenance import versions
 from consensus_bench.experiments.runs.used_inputs import UsedInputs
-from consensus_bench.folder.files import PROCESS_FILES
+from consensus_bench.folder.files import PROCESS_FILES, RUNS
 from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
 from consensus_bench.folder.tables import Results, Tables, write_tables
 from consensus_bench.inputs.notices import warn_once
@@ -36,7 +36,6 @@ from consensus_bench.lab.store import Simulator, Store
 from consensus_bench.measure.simulate import simulate
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
 
-RUNS: Final = Path("results/runs")
 FOLDER: Final = ".parts"
 _FILES: Final = ("*.msgpack", "*.npy", "*.new", "run.json")
 
