@@ -1,1 +1,1 @@
-"""The files of an output folder: their names, the manifest and the tables."""
+"""What the experiments write and the reports read: the names and schemas of tables, and the result of a plan."""

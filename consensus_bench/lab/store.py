@@ -7,9 +7,7 @@ operations. The result is written last and atomically. One that cannot be read c
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass, replace
-from multiprocessing import parent_process
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, TypeAlias, TypeVar
@@ -17,7 +15,7 @@ from typing import Any, TypeAlias, TypeVar
 import msgspec
 
 from consensus_bench.contract.output import atomic, write_atomically
-from consensus_bench.inputs.notices import warn_once
+from consensus_bench.folder.stored_runs import read_run, warn_of_damage
 from consensus_bench.lab.pool import cancelled
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
@@ -49,12 +47,12 @@ class Store:
         """Return the outcome of ``run``, and simulate it first if it is missing."""
         outcome = self.result(run.key, Outcome, lambda: self._simulated(run))
         if outcome and self.path and outcome.source:
-            return msgspec.structs.replace(outcome, source=self.file(run.key).with_suffix(".npy"))
+            return msgspec.structs.replace(outcome, source=self._operations_file(run.key))
         return outcome
 
     def result(self, key: str, kind: type[R], compute: Callable[[], R]) -> R | None:
         """Like ``outcome``, for a simulation that is no ``Run``. ``key`` must cover all inputs of ``compute``."""
-        found = self.recalled(key, kind)
+        found = self._recalled(key, kind)
         if found is not None:
             return found
         if self.is_closed:
@@ -81,30 +79,22 @@ class Store:
         if self.path is None:
             return outcome
 
-        with atomic(self.file(run.key).with_suffix(".npy")) as new, new.open("wb") as file:
+        with atomic(self._operations_file(run.key)) as new, new.open("wb") as file:
             writer: Any = SimpleNamespace(write=file.write)  # given a real file, NumPy hides why a write failed
             np.save(writer, outcome.operations)
         return msgspec.structs.replace(outcome, source=True)
 
-    def recalled(self, key: str, kind: type[R]) -> R | None:
-        """Return the result ``key``, or None if it is missing."""
-        if self.path is None:
-            return None
-        with suppress(FileNotFoundError):
-            return self._decoded(self.file(key), kind)
-        return None
+    def _recalled(self, key: str, kind: type[R]) -> R | None:
+        found = read_run(self.file(key), kind) if self.path else None
+        if isinstance(found, Outcome) and found.source:
+            import numpy as np
 
-    def _decoded(self, file: Path, kind: type[R]) -> R | None:
-        data = file.read_bytes()
-        try:
-            found = msgspec.msgpack.decode(data, type=kind)
-            if isinstance(found, Outcome) and found.source:
-                import numpy as np
-
-                file = file.with_suffix(".npy")
-                np.load(file)
-        except (msgspec.MsgspecError, ValueError, EOFError, FileNotFoundError):
-            if parent_process() is None:  # a lab looks first, so its workers need not repeat the warning
-                warn_once(f"{file}: cannot be read, so its run counts as unfinished")
-            return None
+            try:
+                np.load(self._operations_file(key))
+            except (ValueError, EOFError, FileNotFoundError):
+                warn_of_damage(self._operations_file(key))
+                return None
         return found
+
+    def _operations_file(self, key: str) -> Path:
+        return self.file(key).with_suffix(".npy")

@@ -17,12 +17,12 @@ from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison.scorecard import SCORECARD_FILE, scorecard_table
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.failover import KIND, Failover
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import scenario_toml
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.failover.run import failover_results, precise_trials, run_failover
-from consensus_bench.experiments.failover.scenario import KIND, Failover
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.intervals import more_seeds
 from consensus_bench.experiments.runs.hashed_code import LIVE, hash_running

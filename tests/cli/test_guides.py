@@ -13,7 +13,7 @@ from blank_figures import skip_panels, skip_reports
 from released import invoke
 
 from consensus_bench.cli import group
-from consensus_bench.experiments.runs import runner
+from consensus_bench.lab import cpu_limit
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.report import load
 
@@ -55,7 +55,7 @@ def _readers_folder(tmp_path, monkeypatch):
         (tmp_path / file).write_text(page(name).split(f"```{language}\n")[1].partition("```")[0], encoding="utf-8")
     (tmp_path / "docs").symlink_to(ROOT / "docs")
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(runner, "cores", lambda: 1)
+    monkeypatch.setattr(cpu_limit, "cores", lambda: 1)
     skip_reports(monkeypatch)
     skip_panels(monkeypatch)
 

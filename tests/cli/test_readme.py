@@ -15,7 +15,6 @@ from released import invoke
 
 import consensus_bench
 from consensus_bench.cli import group
-from consensus_bench.experiments.runs import runner
 from tools.results import readme, versions
 from tools.website import pictures
 

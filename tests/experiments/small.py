@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from consensus_bench.experiments.comparison import schedule
+from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 
 HERE = Path(__file__).parent
@@ -35,7 +35,7 @@ def small(**changes: Any) -> Scenario:
 
 def search_only(monkeypatch: pytest.MonkeyPatch, *variants: str) -> None:
     """Let a comparison search for the maximum throughput of ``variants`` only. The searches take most of its time."""
-    every = schedule.scorecard_searches
+    every = comparison.scorecard_searches
     monkeypatch.setattr(
-        schedule, "scorecard_searches", lambda setup: [s for s in every(setup) if s.variant in variants]
+        comparison, "scorecard_searches", lambda setup: [s for s in every(setup) if s.variant in variants]
     )

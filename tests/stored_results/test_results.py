@@ -14,9 +14,9 @@ from PIL import Image
 
 from consensus_bench.contract.output import check_output, writing
 from consensus_bench.experiments.config.run_list import two_digits
-from consensus_bench.experiments.runs import runner
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.lab import cpu_limit
 from consensus_bench.report import load
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.winners.decision import ESTIMATE_ERROR
@@ -46,7 +46,7 @@ from tools.results.pages import RESULTS, ROOT, replace_block
 
 @pytest.fixture(autouse=True)
 def one_process(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(runner, "cores", lambda: 1)
+    monkeypatch.setattr(cpu_limit, "cores", lambda: 1)
     monkeypatch.chdir(ROOT)
 
 

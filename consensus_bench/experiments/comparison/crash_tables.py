@@ -7,10 +7,11 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.comparison.crash_measures import ObservedCrash, timed_operations
-from consensus_bench.experiments.comparison.leader_crash import BEFORE_S, RECOVERIES
+from consensus_bench.experiments.comparison.leader_crash import BEFORE_S
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.metrics.latency import NS_PER_S, column, window_of
 from consensus_bench.experiments.runs.tables import ALL, Row
+from consensus_bench.folder.comparison import RECOVERIES
 from consensus_bench.folder.tables import Csv, Tables
 from consensus_bench.measure.impact import cost
 from consensus_bench.measure.outcome import FaultImpact, Finished

@@ -4,21 +4,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import Final
 
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.weighted import mean_of_sites
+from consensus_bench.folder.study import FAULT_LATENCIES
 from consensus_bench.measure.impact import ALL
 from consensus_bench.measure.outcome import FaultImpact
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.kinds import Crash
-
-FAULT_LATENCIES: Final = {
-    prefixed(kind, f"mean_{when}"): prefixed(kind, when)
-    for kind in ("", *OPERATION_KINDS)
-    for when in ("before_ms", "after_ms")
-}
-"""Each column, named as in the ``scores`` of ``failover``, with its field of ``Outage``."""
 
 
 def latencies_by_site(trial: Run, cost: FaultImpact, shares: Mapping[str, float]) -> dict[str, list[float | None]]:

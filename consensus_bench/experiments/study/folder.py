@@ -20,6 +20,7 @@ from consensus_bench.experiments.config.chosen import CHOSEN, stated_values
 from consensus_bench.experiments.config.ignored import for_manifest
 from consensus_bench.experiments.config.profile_tables import resolved
 from consensus_bench.experiments.config.scenario import Scenario, read_toml, scenario_toml
+from consensus_bench.experiments.config.study import KIND, StudyOptions
 from consensus_bench.experiments.metrics.intervals import MAX_RUNS, more_seeds
 from consensus_bench.experiments.runs.in_memory import held_in
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, Violation
@@ -28,25 +29,11 @@ from consensus_bench.experiments.runs.other_releases import other_release
 from consensus_bench.experiments.runs.patches import patches_of
 from consensus_bench.experiments.runs.provenance import versions
 from consensus_bench.experiments.study.parts import Part, latency_parts
-from consensus_bench.experiments.study.settings import StudyOptions
-from consensus_bench.experiments.study.spec import (
-    KIND,
-    Study,
-    identity_of,
-    more_for_precision,
-    violation,
-)
-from consensus_bench.experiments.study.store import (
-    RESULTS,
-    RUN_FILES,
-    SHARD_TABLE,
-    how_to_finish,
-    stored,
-    stored_keys,
-    write_results,
-)
+from consensus_bench.experiments.study.spec import Study, identity_of, more_for_precision, violation
+from consensus_bench.experiments.study.store import write_results
 from consensus_bench.folder.files import STUDY_FILES
 from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
+from consensus_bench.folder.study import RESULTS, RUN_FILES, SHARD_TABLE, how_to_finish, stored_keys, stored_result
 from consensus_bench.folder.tables import write_tables
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.lab import Lab
@@ -124,7 +111,7 @@ class StudyFolder:
         violations: list[Violation] = []
         undecided: list[str] = []
         finished = 0
-        for found in filter(None, (stored(self.path, run.key) for run in runs)):
+        for found in filter(None, (stored_result(self.path, run.key) for run in runs)):
             finished += 1
             violations += found.violations
             undecided += (
@@ -143,13 +130,13 @@ class StudyFolder:
             manifest = _manifest(study, self._started, result)
             write_manifest(self.path, manifest | ({"worker_versions": seen} if seen else {}))
             # Repeat if the last shard finished meanwhile, because this write may have replaced its final manifest.
-            if result.runs == len(study.runs) or not all(stored(self.path, key) for key in study.runs):
+            if result.runs == len(study.runs) or not all(stored_result(self.path, key) for key in study.runs):
                 return
 
 
 def with_stored_seeds(study: Study, folder: Path) -> Study:
     """Add the runs that the requested precision needs, as far as the finished ones in ``folder`` tell."""
-    while more := more_for_precision(study, partial(stored, folder)):
+    while more := more_for_precision(study, partial(stored_result, folder)):
         study = more
     return study
 
@@ -205,7 +192,7 @@ def _check_folder(study: Study, folder: Path) -> None:
 
 def _of_further_seeds(study: Study, folder: Path) -> set[str]:
     """Return the keys of all runs that the precision may add, if an unreadable run hides which of them it did."""
-    if not study.setups or all(stored(folder, key) for key in stored_keys(folder) & study.runs.keys()):
+    if not study.setups or all(stored_result(folder, key) for key in stored_keys(folder) & study.runs.keys()):
         return set()
     possible = (latency_parts(setup, more_seeds(setup.scenario.seeds, MAX_RUNS)) for setup in study.setups)
     return {part.key for parts in possible for part in parts}
@@ -213,7 +200,7 @@ def _of_further_seeds(study: Study, folder: Path) -> set[str]:
 
 def _names_with_other_values(study: Study, folder: Path) -> str:
     """Name the user's classes and processes that had other values in a finished run than they have now."""
-    finished = ((run, found) for run in study.runs.values() if run.values and (found := stored(folder, run.key)))
+    finished = ((run, found) for run in study.runs.values() if run.values and (found := stored_result(folder, run.key)))
     names = {name for run, found in finished for name, _ in set(run.values) - set(found.values)}
     return ", ".join(sorted(names))
 

@@ -7,13 +7,13 @@ from msgspec.structs import replace
 from small import SITES
 
 from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.runs.probes import slowed
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import Settings

@@ -12,7 +12,6 @@ from operation_tables import GET, MS, PUT, every, joined, operations
 from consensus_bench.experiments.comparison import leader_crash
 from consensus_bench.experiments.comparison.best_sites import SiteSearch
 from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
-from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE
 from consensus_bench.experiments.comparison.network_minimum import network_minima
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.comparison.scorecard import SAMPLES, SAMPLES_FILE
@@ -26,6 +25,7 @@ from consensus_bench.experiments.metrics.weighted import weighted_in_run
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.bounds import bounds_of
 from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.comparison import BY_PROTOCOL, BY_SITE
 from consensus_bench.folder.tables import write_csv
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected

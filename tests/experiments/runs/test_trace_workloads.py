@@ -11,10 +11,11 @@ from small import SITES
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import run_prepared
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.config.throughput import make_throughput
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import manifest_settings
@@ -22,7 +23,6 @@ from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import searches
-from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.lab.conduct import Interrupted
 from consensus_bench.measure.trial import run_trial
