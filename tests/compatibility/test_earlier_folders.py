@@ -168,7 +168,7 @@ TRACES = {
     "whole seconds": {},
     "a repeat count": {"op_count": 3},
     "a second time": {"end_time": [second + 7 for second in SECONDS]},
-    "a long pause": {"time": [*SECONDS[:-1], 80_000]},
+    "a long pause": {"time": [*SECONDS[:-1], 80_070]},  # 80,000 might be a clock's 08:00:00
 }
 
 

@@ -43,7 +43,7 @@ def after_a_run(**changes):
         ({"fault": "partition:all@0.5"}, "no 2 of the 3 voters are connected, so the majority is lost"),
         ({"fault": "partition:A@0.5", "client_sites": "A,B"}, "the clients at A are cut off from the majority"),
         ({"fault": "crash:A@1.2"}, "no leader is elected before the trial ends at 1.5 s"),
-        ({"fault": "pause:B@0.5", "client_sites": "B"}, "requests to B wait for the client timeout of 10 s"),
+        ({"fault": "pause:B@0.5", "client_sites": "B"}, "requests to B wait for the client timeout of 3 s"),
         ({"fault": ["crash:C@0.2", "crash:B@0.5+0.1,disk=lose", "crash:A@0.55"]}, "at B, which lost the disk"),
         ({"fault": ["slow-link:B@0.5", "slow-cpu:C@0.2+0.1"]}, "the run ends during slow-link on B | *"),
         (
