@@ -136,12 +136,13 @@ def planned(call):
         raise Planned
 
     def first_cell(grid, *_):
-        work = next(iter(grid.runs.values())).work
-        stop(work.search.setup.scenario if hasattr(work, "search") else work.scenario)
+        stop(next(iter(grid.runs.values())).scenario)
 
     with ExitStack() as stack, suppress(Planned):
         for module in (comparison, failover, throughput):
-            stack.enter_context(patch.object(module, "run_scenario", lambda setup, *_: stop(setup.scenario)))
+            stack.enter_context(
+                patch.object(module, "run_scenario", lambda _experiment, setup, *_: stop(setup.scenario))
+            )
         stack.enter_context(patch.object(study, "run_study", first_cell))
         call()
     return found[0]

@@ -25,22 +25,16 @@ EXAMPLE = Path(__file__).parents[2] / "docs" / "examples" / "fixed_primary.py"
 OLDER = Path(__file__).parents[1] / "report" / "older"
 WORKER_SCRIPT = """
 import msgspec
-from pathlib import Path
-from consensus_bench.experiments.runs.checkpoints import Parts
-from consensus_bench.experiments.runs.runner import execute, load_results
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.workers import Processes
 class Task(msgspec.Struct, frozen=True):
-    key: str
+    number: int
     weight: float = 1.0
-    urgent: bool = False
-class Square(msgspec.Struct, frozen=True):
-    value: int
-def work(task, parts, stop):
-    parts.save(task.key, Square(int(task.key) ** 2))
+def work(store, task):
+    return store.result(str(task.number), int, lambda: task.number ** 2)
 if __name__ == "__main__":
-    tasks = [Task("3"), Task("4")]
-    with Parts(Path("own"), {}, "", Square) as parts:
-        execute(tasks, parts, work, 2, lambda *_: None)
-        print([each.value for each in load_results(tasks, parts).values()])
+    with Lab(workers=Processes(2)) as lab:
+        print(lab.map(work, [Task(3), Task(4)]))
 """
 SHORT = "duration=1, warmup=0.2, seeds=2, load_rates=[], conflict_levels=[], workload={'clients': 1}, jobs=2"
 

@@ -34,6 +34,8 @@ from consensus_bench.folder.comparison import (
     SURVIVING_WAIT,
     WAITS,
 )
+from consensus_bench.folder.elections import election_tables
+from consensus_bench.folder.tables import write_tables
 from consensus_bench.report.diff_tables import defined_differently
 
 REFERENCE: Final = Path(__file__).resolve().parents[2] / "results"
@@ -185,7 +187,7 @@ def worse(before: Path | str, after: Path | str) -> set[str]:
 
 def elections(folder: Path, times: Any) -> Path:
     consensus_bench.elections(runs=1, out=folder, jobs=1)
-    write_elections(folder, [each and float(each) for each in times])
+    write_tables(folder, election_tables([each and float(each) for each in times]))
     return folder
 
 

@@ -60,7 +60,7 @@ def stated_default(flag, kind):
 def planned_work(kind, **settings):
     vary = {"down": [1]} if kind == "elections" else {"size": [16]}
     study = prepare_study(StudyOptions.of({"kind": kind, "vary": vary, **settings}).data)
-    return [run.work for run in study.runs.values()]
+    return [*study.runs.values()]
 
 
 @pytest.mark.parametrize("kind", ["compare", "throughput", "failover", "elections"])

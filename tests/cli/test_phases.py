@@ -17,7 +17,10 @@ from consensus_bench.cli import group, running
 from consensus_bench.cli.bar import LaidOut
 from consensus_bench.contract.phases import phase, showing_phases
 from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
-from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.folder.tables import Results
+from consensus_bench.lab.conduct import Interrupted, conduct
+from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.workers import Processes
 
 
 class Terminal(io.StringIO):
@@ -125,10 +128,11 @@ def test_the_time_left_counts_down_between_runs():
     assert left.update(1, 0.5, 104.0) == 4
 
 
-def test_the_step_after_the_last_run_is_a_phase():
+def test_the_step_after_the_last_run_is_a_phase(tmp_path):
     seen = []
+    results = Results({"table": lambda _path: seen.append("written")}, {}, 0)
     with showing_phases(lambda description: nullcontext(seen.append(description))):
-        run_tasks([], print, 1, print, lambda _: seen.append("written"), None)
+        conduct(lambda _lab: results, OutputFolder("x", {}, {"sha256": ""}, tmp_path), Processes(1))
     assert seen == ["writing the tables", "written"]
 
 

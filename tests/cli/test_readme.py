@@ -15,6 +15,7 @@ from released import invoke
 
 import consensus_bench
 from consensus_bench.cli import group
+from consensus_bench.lab.workers import Processes
 from tools.results import readme, versions
 from tools.website import pictures
 
@@ -68,7 +69,7 @@ def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatc
     assert command is not None
     command.make_context(name, list(args))  # click consumes the list
     if name == "compare" and "lib-" not in line:  # a library needs its toolchain and a build
-        monkeypatch.setattr(runner, "_serially", stop)
+        monkeypatch.setattr(Processes, "finish_one", stop)
         with pytest.raises(Started):
             invoke(name, *args, "--jobs", "1")
 

@@ -74,6 +74,6 @@ def test_the_load_sweep_is_long_enough_for_the_writes_of_a_distant_learner(monke
     monkeypatch.setattr(tasks, "COMPARE_LOADS", (0.02,))
     data = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "read_percent": 50, "read_by": "local"}
     search = tasks.scorecard_searches(prepare(make_scenario(data | {"protocols": "raft"})))[0]
-    found = tasks.Findings(search, lambda run: measure(run))
-    [sweep] = [found.results[run.key].numbers for run in found.runs if run.purpose == "load"]
+    found = tasks.Findings(search, measure)
+    [sweep] = [outcome.numbers for run, outcome in found.finished if run.purpose == "load"]
     assert sweep.by_kind["write_execute"].p99_ms == pytest.approx(210, rel=0.05)

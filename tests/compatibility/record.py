@@ -82,12 +82,13 @@ def record_study_plan(name):
     """Keep the plan file that the recorded study has only while it runs, and therefore after it is killed."""
     from consensus_bench.experiments.study import store
     from consensus_bench.experiments.study.spec import prepare_study
+    from consensus_bench.folder.study import PLAN_FILE
 
     with tarfile.open(HERE / f"{name}.tar.xz") as archive:
         scenario = tomllib.load(archive.extractfile("study/scenario.toml"))
-    Path(store._PLAN).parent.mkdir(exist_ok=True)
-    store.write_plan(prepare_study(scenario), store.StudyFolder(Path()))
-    shutil.copy(store._PLAN, HERE / f"{name}.plan.msgpack")
+    Path(PLAN_FILE).parent.mkdir(exist_ok=True)
+    store.write_plan(prepare_study(scenario), Path())
+    shutil.copy(PLAN_FILE, HERE / f"{name}.plan.msgpack")
 
 
 def main(sources, name):

@@ -16,7 +16,7 @@ from consensus_bench.api.results import StudyResult
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.scenario import load_scenario, read_toml
 from consensus_bench.experiments.runs.other_releases import this_release
-from consensus_bench.experiments.study import run as study_run
+from consensus_bench.experiments.study import folder as study_folder
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.study import how_to_finish
 from consensus_bench.inputs.workloads.sources import trace_of
@@ -116,7 +116,7 @@ def test_a_killed_study_is_read_without_its_code(monkeypatch):
 
     settings = {"sites": "Virginia,Ohio,Montreal", "protocols": ["raft"], "runs": 1, "duration": 1.2, "jobs": 1}
     with monkeypatch.context() as patch, pytest.raises(SystemExit):
-        patch.setattr(study_run, "write_results", killed)
+        patch.setattr(study_folder, "write_results", killed)
         consensus_bench.study({"clients": [1, 2]}, **settings, out="study")
     partial = consensus_bench.load("study")
     consensus_bench.study({"clients": [1, 2]}, **settings, out="study")
@@ -197,4 +197,4 @@ def test_a_study_of_format_2_reads_its_traces_as_it_did():
     write_trace({})
     Path("old.toml").write_text(f'version = 2\nprotocols = ["raft"]\n{design}')
     *_, last = prepare_study(read_toml(Path("old.toml"))).runs.values()
-    assert len({*trace_of(last.work.run.settings.workload).rows["time_ns"]}) == 3
+    assert len({*trace_of(last.subject.settings.workload).rows["time_ns"]}) == 3

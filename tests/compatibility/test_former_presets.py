@@ -22,6 +22,7 @@ from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.experiments.throughput.plan import Search
 
 OURS = HERE / "derived_presets.py"
 SINCE_4 = ("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks")
@@ -74,10 +75,9 @@ def options_in(path, **overrides):
     source = read_scenario(path)
     if source.kind == "study":
         [run] = prepare_study(source.data).runs.values()
-        search = getattr(run.work, "search", None)
-        if search:
-            return search.entry.all_options(3)
-        settings = (getattr(run.work, "trial", None) or run.work.run).settings
+        if isinstance(run.subject, Search):
+            return run.subject.entry.all_options(3)
+        settings = run.subject.settings
         return make_options(find_protocol(settings.protocol), settings.options, 3)
     kind = {"compare": Scenario, "failover": Failover, "throughput": Throughput}[source.kind]
     [entry] = prepare(source.settings(kind, overrides)).entries
@@ -111,7 +111,7 @@ def test_elections_keep_them(tmp_path, entry):
         path.write_text(tomli_w.dumps({"version": version, "kind": "elections", "protocols": [entry], **keys}))
         source = read_scenario(path)
         if "vary" in keys:
-            return next(iter(prepare_study(source.data).runs.values())).work.prepared.trial.options
+            return next(iter(prepare_study(source.data).runs.values())).subject.trial.options
         return prepare_elections(source.settings(Elections, {})).trial.options
 
     assert enabled(options(5)) == enabled(options(5, vary={"servers": [3]})) == SINCE_4

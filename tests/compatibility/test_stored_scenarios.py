@@ -114,7 +114,7 @@ def test_a_study_and_a_plan_keep_their_runs(release, tmp_path):
     planned = prepare(load_scenario(unpack(release, "plan/plan.toml", tmp_path)))
     assert (len(runs), planned.leader_site) == (6, "us-east-1")
 
-    for setup in (prepare(run.work.scenario) for run in runs):  # it stated none of these
+    for setup in (prepare(run.scenario) for run in runs):  # it stated none of these
         assert replace(setup.profile, source="") == replace(compared.profile, source="")
         assert (setup.topology.name, setup.scenario.route) == (compared.topology.name, compared.scenario.route)
         for key in ("swaps", "preloaded"):

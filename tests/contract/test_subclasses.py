@@ -87,7 +87,7 @@ def test_a_label_survives_saving_and_the_replay_of_one_run():
 
 def test_a_study_varies_the_option_of_a_subclass():
     study = prepare_study({"protocols": ["raft", "my.py:Slotted"], "seeds": 1, "vary": {"Slotted.window": [5, 6]}})
-    assert sorted(run.work.protocol for run in study.runs.values()) == ["Slotted", "Slotted", "raft"]
+    assert sorted(run.protocol for run in study.runs.values()) == ["Slotted", "Slotted", "raft"]
 
 
 def test_a_subclass_without_slots_clones_like_its_base():

@@ -11,6 +11,7 @@ from consensus_bench.experiments.metrics.lag import Lag
 from consensus_bench.experiments.metrics.latency import Latencies
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.runs.steady_state import Service
+from consensus_bench.experiments.throughput.prober import KEY_CHECK
 from consensus_bench.measure.outcome import Numbers, Outcome
 from consensus_bench.simulation.fault_free_world import Usage
 
@@ -71,7 +72,7 @@ def run_line(run):
     """What a planned run simulates, and for how long."""
     s = run.settings
     values = [
-        run.key,
+        run.name,
         run.purpose,
         f"{s.workload.rate:.6g}/s",
         f"{s.warmup_s:.6g}-{s.duration_s:.6g}+{s.drain_s:.6g} s",
@@ -82,6 +83,6 @@ def run_line(run):
     if run.lead_in:
         values += [f"light={run.lead_in.rate:g}/s until={run.lead_in.until_s:.6g} silent={run.lead_in.silent}"]
         values += [f"timeout={s.client_timeout_ms:g}"]
-    if run.key.startswith("key-"):
+    if run.row == KEY_CHECK:
         values += [f"{name}={getattr(s.workload, name):.3g}" for name in ("conflict", "reads", "swaps", "size")]
     return " ".join(values) + (f" weight={run.weight:.4g}" if run.weight else "")

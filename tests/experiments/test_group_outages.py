@@ -94,7 +94,7 @@ def test_one_group_has_the_downtime_of_the_plain_protocol(settle):
 @pytest.mark.parametrize(("groups", "probes"), [(1, 75), (25, 75), (75, 25), (5000, 9)])
 def test_the_scorecard_probes_groups_as_often_as_their_cost_allows(groups, probes):
     runs = crash_runs(prepare(make_scenario({"protocols": ["raft+groups"], "groups": groups})))
-    assert sum(not run.key.startswith("crash-") for run in runs) == probes
+    assert sum(run.row != "failover_crashed_site_ms" for run in runs) == probes
 
 
 def test_slowed_machines_keep_the_heartbeats_share_of_the_load():

@@ -17,7 +17,7 @@ def search_for(protocol, **settings):
 
 
 def findings_of(search):
-    return Findings(search, lambda run: measure(run))
+    return Findings(search, measure)
 
 
 def closed_form(search):

@@ -18,6 +18,7 @@ from consensus_bench.cli import group
 from consensus_bench.experiments.config.failover import Failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.topology.prices import load_prices
 
 DOCS = Path(__file__).parents[2] / "docs"

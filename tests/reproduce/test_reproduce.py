@@ -169,19 +169,20 @@ def test_paths_are_relative_to_the_file() -> None:
 @pytest.mark.slow
 def test_an_interrupted_run_resumes_and_edited_values_need_no_run(monkeypatch: pytest.MonkeyPatch) -> None:
     started, simulate = [], run.simulate
+    other = {"scenario": {"seeds": [7]}}
 
     def interrupt_second(task: Any, stop: Any) -> Any:
-        started.append(task.key)
+        started.append(task.settings.scenario.seeds)
         if len(started) == 2:
             raise KeyboardInterrupt
         return simulate(task, stop)
 
     monkeypatch.setattr(run, "simulate", interrupt_second)
     with pytest.raises(KeyboardInterrupt):
-        reproduce(write({}, {}), jobs=1)
-    folder = reproduce(write({}, {}), jobs=1).path
-    reproduce(write({}, {"published": {"commit_p50_ms@CA": 50}, "fitted": True}), folder, 1)
-    assert started == ["mine-0", "mine-1", "mine-1"]
+        reproduce(write({}, other), jobs=1)
+    folder = reproduce(write({}, other), jobs=1).path
+    reproduce(write({}, other | {"published": {"commit_p50_ms@CA": 50}, "fitted": True}), folder, 1)
+    assert started[1:] == [(7,), (7,)]
     assert (folder / "reproduce.csv").read_text().splitlines() == [
         "experiment,quantity,published,simulated,tolerance,fitted,within",
         "mine,c0: commit_p50_ms@CA,80.0,85.0,0.1,False,True",

@@ -10,7 +10,7 @@ from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.run_list import plan_run
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure import outcome
 from consensus_bench.simulation.faults.nemesis import KINDS, SAFE
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
@@ -23,7 +23,7 @@ NINE = ["us-east-1:3", "us-west-2:3", "eu-west-1:3"]
 class Outcome(NamedTuple):
     setup: Setup
     world: Any
-    result: Outcome
+    result: outcome.Outcome
     table: Any
 
     @property

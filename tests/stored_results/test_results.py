@@ -201,16 +201,15 @@ def test_one_mutant_is_rerun_and_killed(tmp_path: Path, monkeypatch: pytest.Monk
 def test_a_harder_mutant_gets_a_longer_control(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     controls = []
 
-    def execute(tasks, parts, *_):
-        for task in tasks:
-            if not parts.holds(task):
-                controls.extend([] if task.name else [task.runs])
-                parts.save(task.key, track_record.Record(needed.get(task.name, 0)))
+    def first_violation(task):
+        controls.extend([] if task.name else [task.runs])
+        return track_record.Record(needed.get(task.name, 0))
 
     needed = {"IgnoresPromises": 1, "SkipsPhase1": 9}
     monkeypatch.setattr(track_record, "FOLDER", tmp_path)
     monkeypatch.setattr(track_record, "RESULTS", tmp_path)
-    monkeypatch.setattr(track_record, "execute", execute)
+    monkeypatch.setattr(track_record, "_first_violation", first_violation)
+    monkeypatch.setattr(cpu_limit, "cores", lambda: 1)
     for name in needed:
         assert track_record.update([task for task in track_record.all_tasks() if task.key == f"multi-paxos-{name}"])
     assert controls == [1, 9]
@@ -298,7 +297,7 @@ def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.Monk
 def test_the_documented_maximum_for_large_values_is_that_of_the_model() -> None:
     [row] = (row for row in rows_of(capacity.PAGE) if row[0] == "multi-paxos-4KB")
     search = replace(capacity.search_of(row[0], 1), variant="unbatched")
-    found = Findings(search, lambda run: measure(run)).capacity
+    found = Findings(search, measure).capacity
     assert int(row[7].replace(",", "")) == pytest.approx(found.ops, rel=0.05)
     assert int(row[3].replace(",", "")) == pytest.approx(found.ops, rel=ESTIMATE_ERROR), "the bisection"
 

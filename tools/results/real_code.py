@@ -47,7 +47,7 @@ def _simulate(file: Path) -> None:
         result = measure(run)
         operations = result.operations
         if result.numbers is None:
-            raise RuntimeError(f"{run.key} failed a check")
+            raise RuntimeError(f"{run.name} failed a check")
         ms = weighted_over_runs([(operations, window_of(run.settings))], run.shares)
         workload = run.settings.workload
         conditions = (run.protocol, name, workload.rate or None, workload.conflict, run.seed)

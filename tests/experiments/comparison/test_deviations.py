@@ -7,6 +7,9 @@ from msgspec.structs import replace
 from small import SITES
 
 from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
+from consensus_bench.experiments.comparison.leader_crash import crash_runs
+from consensus_bench.experiments.comparison.published_order import published_variants
+from consensus_bench.experiments.comparison.workloads import alternatives, with_free_fsyncs, with_rotated_keys
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
@@ -14,6 +17,7 @@ from consensus_bench.experiments.runs.probes import slowed
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
+from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import Settings
@@ -120,9 +124,13 @@ def reported(changes, monkeypatch=None):
         monkeypatch.setattr("consensus_bench.experiments.comparison.workloads.SiteSearch", _NoSites)
         monkeypatch.setattr("consensus_bench.experiments.comparison.leader_crash._PROBES_PER_SEED", 1)
     setup = prepare(make_scenario(BASE | changes))
-    planned = Schedule(setup, plan(setup), None)
+    variants = [*published_variants(setup), *alternatives(setup), *with_rotated_keys(setup), *with_free_fsyncs(setup)]
+    main = [run for run in plan(setup) if run.purpose == "main"]
+    others = derived([*(run for each in variants for run in each.runs), *crash_runs(setup), *plan(setup)[len(main) :]])
+    for search in scorecard_searches(setup):
+        others += derived_by_search(Findings(search, lambda _: Outcome([], None)))
     found = {}
-    for each in _deviations(planned, [Findings(search, lambda _: None) for search in planned.searches]):
+    for each in find_deviations(main, others):
         found.setdefault(each.setting, set()).add(each.measures)
     return found
 
@@ -164,12 +172,12 @@ def test_a_difference_that_nobody_foresaw_is_reported(field, measures) -> None:
     run = main_run()
     other = replace(run.settings.geography, places=()) if field == "geography" else "other"
     changed = replace(run, settings=replace(run.settings, **{field: other}))
-    assert [each.setting for each in find_deviations([run], derived(measures, [changed]))] == [field]
+    assert [each.setting for each in find_deviations([run], derived([replace(changed, row=measures)]))] == [field]
 
 
 def test_only_a_slowed_probe_may_have_other_machines() -> None:
     run = main_run(**workload(rate=1000))
     found = Findings(scorecard_searches(prepare(make_scenario(BASE)))[0], lambda _: None)
     for level, expected in ((1000, []), (100, ["profile"])):
-        found.runs = [Run("capacity", run.protocol, 1, level, slowed(run.settings, 10), 0)]
+        found.finished[:] = [(Run("capacity", run.protocol, 1, level, slowed(run.settings, 10), 0), None)]
         assert [each.setting for each in find_deviations([run], derived_by_search(found))] == expected

@@ -13,8 +13,9 @@ from consensus_bench.experiments.comparison import leader_crash
 from consensus_bench.experiments.comparison.best_sites import SiteSearch
 from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
 from consensus_bench.experiments.comparison.network_minimum import network_minima
+from consensus_bench.experiments.comparison.published_order import published_variants
 from consensus_bench.experiments.comparison.run import run_prepared
-from consensus_bench.experiments.comparison.scorecard import SAMPLES, SAMPLES_FILE
+from consensus_bench.experiments.comparison.scorecard import SAMPLES, scorecard_table
 from consensus_bench.experiments.comparison.workloads import alternatives, with_rotated_keys
 from consensus_bench.experiments.config.resolve import prepare, topology_of
 from consensus_bench.experiments.config.scenario import make_scenario
@@ -26,7 +27,7 @@ from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.bounds import bounds_of
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.folder.comparison import BY_PROTOCOL, BY_SITE
-from consensus_bench.folder.tables import write_csv
+from consensus_bench.folder.tables import Csv, write_tables
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.workload import HOT_KEY, OPEN_LOOP_PRIVATE_KEYS
@@ -103,7 +104,7 @@ def modelled(run, _stop):
             if run.purpose != "main"
         }
         numbers = replace(numbers, commit=found["commit"], execute=found["execute"], by_share=by_share)
-    return Outcome([Check("agreement", "holds", 1)], numbers), table
+    return Outcome([Check("agreement", "holds", 1)], numbers, source=table)
 
 
 @pytest.mark.usefixtures("unedited_checkout")
@@ -159,16 +160,19 @@ PLANS = {
 }  # fmt: skip
 
 
+def without_seed(run):
+    return run.name.rstrip("0123456789"), run.settings.geography.places if run.row == "best_sites" else ()
+
+
 @pytest.mark.parametrize("name", PLANS)
 def test_the_planned_runs(name, golden):
     """Runs that differ only in their seed share a line."""
     setup = planned(**PLANS[name])
     others = [run for each in (*alternatives(setup), *with_rotated_keys(setup)) for run in each.runs]
-    runs = sorted(
-        [*leader_crash.crash_runs(setup), *others, *published_runs(setup)], key=lambda run: run.key.rstrip("0123456789")
-    )
+    published = [run for each in published_variants(setup) for run in each.runs]
+    runs = sorted([*leader_crash.crash_runs(setup), *others, *published], key=without_seed)
     lines = []
-    for _, same in groupby(runs, lambda run: run.key.rstrip("0123456789")):
+    for _, same in groupby(runs, without_seed):
         first, *rest = same
         s = first.settings
         load = [
@@ -183,9 +187,10 @@ def test_the_planned_runs(name, golden):
 
 def test_the_published_order_is_all_that_its_sweep_changes():
     setup = planned(protocols=["raft", "epaxos"], conflict_levels=[0, 50])
-    found = [(run.protocol, run.level, run.settings.options) for run in published_runs(setup)]
+    [variant] = published_variants(setup)
+    found = [(run.protocol, run.level, run.settings.options) for run in variant.runs]
     assert found == [("epaxos", 50, {"execution_order": "published"})]
-    assert with_published_order(setup).scenario.options == {"epaxos": {"execution_order": "published"}}
+    assert variant.setup.scenario.options == {"epaxos": {"execution_order": "published"}}
 
 
 @pytest.mark.parametrize(("fastest_ms", "expected"), [(83.9, 80), (84, None), (76.1, 80), (76, None)])
@@ -221,12 +226,12 @@ def test_the_best_sites_are_those_around_the_clients(protocol, client_sites, nee
 def test_the_p95_of_the_downtime_needs_20_trials(trials, longest, p95, cause, tmp_path):
     setup = planned()
     times = [100 * seed for seed in range(1, trials)] + [longest]
-    write_csv(
-        tmp_path / SAMPLES_FILE,
+    samples = Csv(
         SAMPLES,
         [("raft", seed, "failover_other_sites_ms", ms) for seed, ms in enumerate(times, 1)],
     )
     run = leader_crash.crash_runs(setup)[0]
-    write_scorecard(tmp_path, setup, [run], {run.key: Outcome([Check("agreement", "not decided", 1)], None)}, [])
+    finished = [(run, Outcome([Check("agreement", "not decided", 1)], None))]
+    write_tables(tmp_path, {"scorecard.csv": scorecard_table(setup, finished, [], [], samples.records())})
     [row] = read_csv(tmp_path / "scorecard.csv")
     assert (row["failover_other_sites_p95_ms"], row["failover_cause"], row["safety"]) == (p95, cause, "not decided")

@@ -131,7 +131,7 @@ def test_a_scenario_object_without_a_load_gets_the_default():
 def test_each_row_of_a_study_gets_the_rate_and_length_of_its_comparison():
     sizes = [16, 262_144]
     study = prepare_study(settings(StudyOptions, protocols="raft", vary={"size": sizes}).data)
-    rows = {(run.work.scenario.workload.rate, run.work.scenario.duration) for run in study.runs.values()}
+    rows = {(run.scenario.workload.rate, run.scenario.duration) for run in study.runs.values()}
     assert rows == {(each.workload.rate, each.duration) for each in (settings(size=size) for size in sizes)}
     assert study.chosen["rate"] == [6, 400]
 

@@ -121,7 +121,7 @@ def test_a_study_caches_different_runs_under_different_keys_and_survives_saving(
         study = prepare_study({"protocols": ["raft"], "seeds": 1, "vary": {"clients": [1]}, **changes})
         assert prepare_study(saved_and_read(study.identity(), tmp_path)).runs.keys() == study.runs.keys()
         for name, run in study.runs.items():
-            inputs = msgspec.structs.replace(run.work.run.settings, topology=None)
+            inputs = msgspec.structs.replace(run.subject.settings, topology=None)
             assert seen.setdefault(name, inputs) == inputs
 
 

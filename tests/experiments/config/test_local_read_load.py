@@ -46,7 +46,7 @@ def test_the_command_line_keeps_a_think_time_of_zero():
 @pytest.mark.parametrize("key", slow_except(["reads", "raft.reads", "read_by"], "reads"))
 def test_all_combinations_of_a_study_get_the_same_think_time(key):
     study = prepare_study({"protocols": ["raft"], "workload": {"reads": 0.9, "clients": 2}, "vary": {key: "log,local"}})
-    assert {run.work.run.settings.workload.think_ms for run in study.runs.values()} == {10}
+    assert {run.subject.settings.workload.think_ms for run in study.runs.values()} == {10}
     assert study.identity()["workload"]["think_ms"] == 10
 
 

@@ -116,7 +116,7 @@ def test_a_study_waits_for_the_retry(tmp_path):
     file.write_text('seeds = 1\nfaults = ["crash:follower@6"]\nvary."fault.at_ms" = [9000, 11000]')
     for _ in ("as written", "as saved"):
         study = prepare_study(read_scenario(file).settings(StudyOptions, {}).data)
-        assert {run.work.scenario.duration for run in study.runs.values()} == {17, 19}
+        assert {run.scenario.duration for run in study.runs.values()} == {17, 19}
         file.write_text(scenario_toml(study.identity()))
 
 
@@ -310,7 +310,7 @@ def test_a_study_lengthens_only_its_light_rows(tmp_path):
     file = tmp_path / "study.toml"
     file.write_text("protocols = ['raft']\nruns = 1\nvary.rate = [2, 50]")
     study = prepare_study(read_scenario(file).data)
-    assert [run.work.run.settings.duration_s for run in study.runs.values()] == [185, 16]
+    assert [run.subject.settings.duration_s for run in study.runs.values()] == [185, 16]
 
 
 LEASES = {"sites": ["Paris", "London", "Montreal"], "workload": "ycsb-b", "read_by": "best", "clients": 10}
@@ -318,7 +318,7 @@ LEASES = {"sites": ["Paris", "London", "Montreal"], "workload": "ycsb-b", "read_
 
 def test_lease_reads_cannot_flood_a_run():
     scenario = read_scenario(None).settings(Scenario, LEASES | {"workload": "ycsb-c"})
-    [run] = [run for run in plan(prepare(scenario)) if run.key == "main-raft-seed1"]
+    [run] = [run for run in plan(prepare(scenario)) if run.name == "main-raft-seed1"]
     assert rate_of(run.settings) * (scenario.duration - scenario.warmup) == approx(100_000, rel=0.02)
 
 

@@ -131,7 +131,7 @@ def test_a_study_varies_a_role():
     study = prepare_study(
         {"sites": FIVE.split(","), "protocols": ["raft"], "seeds": 1, "vary": {"learners": "none;Oregon,Tokyo"}}
     )
-    assert [run.work.run.settings.learners for run in study.runs.values()] == [(), (2, 4)]
+    assert [run.subject.settings.learners for run in study.runs.values()] == [(), (2, 4)]
 
 
 def test_sweeps_start_at_the_preferred_leader_and_so_does_their_replay():

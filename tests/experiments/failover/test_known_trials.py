@@ -12,14 +12,17 @@ from operation_tables import GET, MS, every, joined, operations
 from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.ending import Ending, is_cut_short
 from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
-from consensus_bench.experiments.failover.tables import rows_of_trial
+from consensus_bench.experiments.failover.run import failover
+from consensus_bench.experiments.failover.tables import failover_tables, rows_of_trial
 from consensus_bench.experiments.failover.trial import fault_delay_ms, trials
 from consensus_bench.experiments.metrics.downtime import downtime_ms, downtime_of
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import ANSWERED
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.folder.failover import FAILOVER, OF_WRITES
-from consensus_bench.lab.lab import silent
+from consensus_bench.folder.tables import write_tables
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.impact import cost
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
@@ -87,13 +90,9 @@ def test_every_table_of_a_leader_crash(tmp_path, golden):
     assert impact.timeline["A"] == [9, 10, 10, 1, 0, 2, 4, 4, 4, 4, 4]
 
     numbers = replace(probe(1).numbers, faults=[Injected(3000 * MS, 11_000 * MS, "crash", "A", TOOK_EFFECT, "")])
-    planned = [replace(trial, key=str(seed), seed=seed) for seed in (1, 2, 3, 4)]
-    impacts = {
-        "1": impact,
-        "2": replace(impact, detect_ms=1100.0, elect_ms=None),
-        "3": replace(impact, detect_ms=1300.0),
-    }
-    write_failover(tmp_path, planned, {key: Outcome(Outcome([], numbers), each) for key, each in impacts.items()})
+    impacts = [impact, replace(impact, detect_ms=1100.0, elect_ms=None), replace(impact, detect_ms=1300.0)]
+    finished = [(replace(trial, seed=seed), Outcome([], numbers, impact=each)) for seed, each in enumerate(impacts, 1)]
+    write_tables(tmp_path, failover_tables(finished, has_several_faults=False))
     summary = {
         row["metric"]: [*row.values()][-4:] for row in read_csv(tmp_path / "summary.csv") if row["site"] == "ALL"
     }
@@ -248,24 +247,22 @@ def test_a_fault_is_spread_over_a_timeout_or_half_of_the_time_that_is_left(chang
 @pytest.mark.parametrize(
     ("usual_ms", "odd_ms", "count"), [(2000, 2200, 10), (2000, 2201, 20), (500, 600, 10), (500, 601, 20)]
 )
-def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_ms, odd_ms, count, tmp_path):
+def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_ms, odd_ms, count):
     """Two of the first ten trials are longer, which sets the upper end of their confidence interval."""
     setup = prepare_failover(GIVEN | {"seeds": 10, "precision": 10})
     usual, odd = (measured(site(0), site(1, (3000, 3000 + ms)), site(2))[1] for ms in (usual_ms, odd_ms))
     checks = {3: [Check(ANSWERED, "not decided", 1, "late")], 15: [Check("agreement", "violated", 1, "twice")]}
 
-    def work(trial, parts, _stop):
-        verdict = Outcome(checks.get(trial.seed, []), None)
-        parts.save(trial.key, Outcome(verdict, odd if trial.seed < 3 else usual), site(0)[:1])
+    def simulate(trial, _stop):
+        return Outcome(checks.get(trial.seed, []), None, impact=odd if trial.seed < 3 else usual)
 
-    with Checkpoints(tmp_path, {}, "", Outcome) as parts:
-        done = run_trials(setup, setup.scenario, silent, parts, work)
+    done = failover(setup, Lab(Store(simulator=simulate)), trials)
     assert (done.runs, done.manifest["leaders"], done.manifest["struck_nobody"]) == (count, {"raft": "A"}, [])
     assert done.manifest["undecided"] == [f"raft, seed 3, crash-leader: {ANSWERED}: late"]
     assert [
         "--seed 15" in each.replay and "--precision" not in each.replay for each in done.manifest["violations"]
     ] == [True] * (count > 10)
-    assert [row["seed"] for row in json.loads((tmp_path / "checks.json").read_text())] == [3, 15][: count // 10]
+    assert [row["seed"] for row in json.loads(done.tables["checks.json"])] == [3, 15][: count // 10]
 
 
 TIME_DOWN = ("outages", "total_downtime_ms", "down_share", "end_state")

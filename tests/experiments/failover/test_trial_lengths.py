@@ -60,7 +60,7 @@ def test_a_study_lengthens_its_trials(tmp_path: Path) -> None:
     data = {"kind": "failover", "protocols": ["raft"], "seeds": 1, "vary": vary}
     (file := tmp_path / "study.toml").write_text(to_toml(data))
     study = prepare_study(read_toml(file, kind_of=lambda _: StudyOptions))
-    assert [run.work.trial.settings.duration_s for run in study.runs.values()] == [20, 84]
+    assert [run.subject.settings.duration_s for run in study.runs.values()] == [20, 84]
 
 
 @pytest.mark.parametrize(("election_s", "client_s"), [(10, 1), (60, 1), (2, 200)])

@@ -2,7 +2,6 @@
 
 import itertools
 import re
-from types import SimpleNamespace
 
 import pytest
 from four_sites import data_with, setup_with
@@ -11,6 +10,9 @@ from consensus_bench.api.running import run_experiment
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.runs import long_work
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
+from consensus_bench.measure.outcome import Outcome
 
 LEADERS = ["raft", "multi-paxos"]
 
@@ -38,10 +40,13 @@ def minutes(lines):
 @pytest.mark.parametrize(
     ("jobs", "finished", "expected"), [(1, 0, [10]), (2, 0, [5]), (1, 3, [7]), (1, 9, []), (1, 10, [])]
 )
-def test_the_time_is_that_of_the_unfinished_operations(jobs, finished, expected):
+def test_the_time_is_that_of_the_unfinished_operations(jobs, finished, expected, tmp_path):
     setup = setup_with(rate=600, duration=10, seeds=10, jobs=jobs)
     lines = []
-    long_work.announce_runs(lines.append, setup, plan(setup), SimpleNamespace(holds=lambda run: run.seed <= finished))
+    lab = Lab(Store(tmp_path, simulator=lambda *_: Outcome([], None)), notify=lines.append)
+    lab.outcomes(plan(setup)[:finished])
+    lab.plan_runs(plan(setup)[::2])
+    long_work.announce_runs(lab, setup, likely=plan(setup)[1::2])
     assert minutes(lines) == expected
 
 

@@ -20,12 +20,10 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.config.failover import resolve_failover
 from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS
 from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.study import SETTINGS, StudyOptions
-from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.study.parts import latency_parts, search_parts, trial_parts
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import notes_among
@@ -37,7 +35,6 @@ from consensus_bench.report.memo import remembering
 from consensus_bench.report.study.extents import value_words
 from consensus_bench.report.study.sites import site_tables
 from consensus_bench.simulation.faults import Nemesis
-from consensus_bench.simulation.processes import Simulation
 from consensus_bench.simulation.workload import Workload
 
 SHARED = {"protocols": ["raft", "epaxos"], "sites": "Virginia,Dublin,Tokyo", "jobs": 1}
@@ -189,10 +186,10 @@ def planned(kind, given):
     """Return the command's runs, by the keys that they would have in a study."""
     scenario = read_scenario(None).settings(SETTINGS[kind], given)
     if kind == "failover":
-        return {FaultTrial(each, scenario).name() for each in trials(resolve_failover(scenario, ""))}
+        return {each.key for each in trial_parts(resolve_failover(scenario, ""))}
     if kind == "throughput":
-        return {CapacitySearch(each).name() for each in searches(prepare(scenario))}
-    return {Simulation(each, scenario, "").name() for each in plan(prepare(scenario))}
+        return {each.key for each in search_parts(prepare(scenario))}
+    return {each.key for each in latency_parts(prepare(scenario))}
 
 
 def other_runs(kind, name, entry):

@@ -25,12 +25,12 @@ def planned(vary, **settings):
 )
 def test_each_run_gets_its_parameters_and_the_baseline_gets_no_fault(faults, vary, injected):
     runs = planned(vary, faults=faults).runs.values()
-    assert [[*map(fault_line, run.work.run.settings.faults)] for run in runs] == injected
+    assert [[*map(fault_line, run.subject.settings.faults)] for run in runs] == injected
 
 
 def test_failover_varies_its_default_crash():
     runs = planned({"fault.duration_ms": "500,3000"}, kind="failover").runs.values()
-    assert [run.work.trial.settings.faults[0].time_ns("duration") for run in runs] == [5e8, 3e9]
+    assert [run.subject.settings.faults[0].time_ns("duration") for run in runs] == [5e8, 3e9]
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ ZONES = {"protocols": ["raft"], "sites": "Virginia:3", "clients": 10}
 
 def scenarios(file=None, **given):
     options = read_scenario(file).settings(StudyOptions, given if file else ZONES | given)
-    return [run.work.scenario for run in prepare_study(options.data, limits=options.limits).runs.values()]
+    return [run.scenario for run in prepare_study(options.data, limits=options.limits).runs.values()]
 
 
 def durations(file=None, **given):

@@ -24,4 +24,4 @@ def planned(**settings: Any) -> Search:
 
 
 def searched(search: Search, **changes: Any) -> Findings:
-    return Findings(replace(search, **changes), lambda run: measure(run))
+    return Findings(replace(search, **changes), measure)

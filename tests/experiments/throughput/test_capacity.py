@@ -108,7 +108,7 @@ def estimate_of(**data: Any) -> Search:
 def test_estimates_match_closed_forms(costs: Any, options: Any, resource: str, expected: float) -> None:
     workload = {"size": 16 if "receive_us" in costs else 50_000}
     search = estimate_of(profile={"base": "zero", "backlog_ms": 20, **costs}, options={"*": options}, workload=workload)
-    found = Findings(search, lambda run: measure(run)).capacity
+    found = Findings(search, measure).capacity
     assert found is not None
     assert (found.resource, found.ops) == (resource, pytest.approx(expected, rel=0.05))
 
@@ -118,11 +118,11 @@ def test_estimates_match_closed_forms(costs: Any, options: Any, resource: str, e
 def test_a_limit_that_slowing_hides_is_found_at_full_scale(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(prober, "SLOWED_RATE", 300)
     search = estimate_of(protocols=[f"{HERE}/limited_protocols.py:Throttled"], profile={"receive_us": 300})
-    findings = Findings(replace(search, loads=COMPARE_LOADS), lambda run: measure(run))
+    findings = Findings(replace(search, loads=COMPARE_LOADS), measure)
     assert max(probe.served_ops for probe in findings.probes) > 900
     assert findings.capacity is not None
     assert (findings.capacity.resource, findings.capacity.ops) == ("unexplained", pytest.approx(500, rel=0.05))
-    assert {run.settings.profile for run in findings.runs if run.purpose == "load"} == {search.setup.profile}
+    assert {run.settings.profile for run, _ in findings.finished if run.purpose == "load"} == {search.setup.profile}
 
 
 @pytest.mark.slow
@@ -131,5 +131,5 @@ def test_batching_does_not_lower_the_maximum_of_the_fastest_quorum() -> None:
     """With large values, the far followers lag, so the leader's NIC does not carry a copy for each."""
     setup = prepare(Scenario.of({"protocols": ["raft"], "workload": {"size": 16_384}}, ""))
     by_variant = {each.variant: replace(each, before_sweep=True) for each in scorecard_searches(setup)}
-    plain, batched = (Findings(by_variant[name], lambda run: measure(run)) for name in ("unbatched", "batched"))
+    plain, batched = (Findings(by_variant[name], measure) for name in ("unbatched", "batched"))
     assert batched.capacity.ops == pytest.approx(plain.capacity.ops, rel=0.15)

@@ -33,7 +33,7 @@ def test_the_default_estimate_of_batched_epaxos_is_that_of_a_long_run():
     searches = scorecard_searches(prepare(make_scenario({"protocols": ["epaxos"]})))
     found = searched(next(each for each in searches if each.variant == "batched"))
 
-    run = found.runs[-1]
+    run = found.finished[-1][0]
     settings = replace(run.settings, duration_s=run.settings.warmup_s + 12)
     long = Probe(1, measure(replace(run, settings=settings, fits_usage=False)).numbers)
     assert found.capacity.ops == pytest.approx(long.offered_ops / long.utilization, rel=0.04)

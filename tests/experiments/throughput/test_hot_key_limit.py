@@ -13,6 +13,7 @@ from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.experiments.throughput.prober import KEY_CHECK
 from consensus_bench.experiments.throughput.search import Capacity, bottleneck
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
@@ -82,7 +83,7 @@ def test_the_next_best_variant_does_not_replace_a_limited_one_unchecked():
 
 def test_an_estimate_is_withheld_until_its_check_has_finished():
     model = Model()
-    found = estimates(lambda run: None if run.key.startswith("key") and run.level > 500 else model(run))
+    found = estimates(lambda run: None if run.row == KEY_CHECK and run.level > 500 else model(run))
     assert {variant for variant, each in found.items() if each} == {"unbatched", "thrifty"}
 
 
@@ -101,7 +102,7 @@ class Livelock(Model):
     def __call__(self, run):
         workload = run.settings.workload
         limit = self.limits[run.settings.options.get("batch_size", 1) > 1]
-        is_seen = workload.rate == run.level and (run.purpose == "load" or run.key.startswith("key"))
+        is_seen = workload.rate == run.level and (run.purpose == "load" or run.row == KEY_CHECK)
         if is_seen and workload.keys != "conflict" and workload.rate > limit:  # the probes of a search are too short
             return Outcome([], numbers(workload.rate, 50.0, 0.3))
         return super().__call__(run)
@@ -180,6 +181,6 @@ def test_a_key_starves_if_its_writes_finish_only_after_the_load(hot_ms, starves)
 def test_the_simulated_preset_is_limited_by_its_hot_key(protocol, resource):
     scenario = {"protocols": [protocol], "conflict": 4, "profile": {"receive_us": 12}}
     search = scorecard_searches(prepare(make_scenario(scenario)))[0]
-    found = Findings(replace(search, before_sweep=True), lambda run: measure(run)).capacity
+    found = Findings(replace(search, before_sweep=True), measure).capacity
     assert found.resource == resource
     assert (found.ops * 0.04 < 200) == (resource == "hot key")

@@ -43,7 +43,7 @@ def test_the_maximum_is_that_of_the_remaining_replicas(
     assert columns["unserved_sites"] == unserved
     assert found.only_stopped_replicas_lag == any(lag.grows for lag in found.capacity.probe.numbers.lags)
 
-    [level] = (found.results[run.key].numbers for run in found.runs if run.purpose == "load")
+    [level] = (outcome.numbers for run, outcome in found.finished if run.purpose == "load")
     assert len(level.faults) == 1
     assert level.throughput_ops == pytest.approx(20, rel=0.4)
     assert level.execute.p50_ms < 300
@@ -140,7 +140,7 @@ def test_only_a_slow_cpu_without_clients_is_discounted(fits_usage: bool) -> None
         profile = {"base": "zero", "execute_us": 1000, "sites": {NEARBY[2]: {"execute_us": 4000}}}
         search = planned(profile=profile, client_sites=client_sites)
         settings = replace(search.settings(100, paced=True), duration_s=1.5)
-        return Prober(search, lambda run: measure(run)).probe_with(settings, fits_usage=fits_usage).utilization
+        return Prober(search, measure).probe_with(settings, fits_usage=fits_usage).utilization
 
     assert [utilization(NEARBY[:1]), utilization(NEARBY[2:])] == pytest.approx([0.1, 0.4], rel=0.1)
 
@@ -150,7 +150,7 @@ def test_a_slow_cpu_that_serves_local_reads_is_needed() -> None:
     options = {"*": {"reads": "local"}}
     search = planned(profile=profile, client_sites=NEARBY[2:], route="leader", options=options, workload={"reads": 0.5})
     settings = replace(search.settings(100, paced=True), duration_s=1.5)
-    probe = Prober(search, lambda run: measure(run)).probe_with(settings)
+    probe = Prober(search, measure).probe_with(settings)
     assert probe.utilization == probe.numbers.usage[2].cpu > probe.numbers.usage[0].cpu
 
 

@@ -97,5 +97,5 @@ def test_a_far_site_decides_the_p99_only_if_it_has_over_one_percent_of_the_users
     """Only the writes from C take over 60 ms."""
     users = {"client_sites": [f"A={1000 - share}", f"C={share}"], "profile": {"base": "zero", "receive_us": 500}}
     [planned] = searches(prepare(make_throughput(ROUND | users | {"slo": {"p99_ms": 60}, "load_rates": []})))
-    found = Prober(planned, lambda run: measure(run)).probe_with(planned.settings(200, operations=400))
+    found = Prober(planned, measure).probe_with(planned.settings(200, operations=400))
     assert meets(found, planned.slo) is is_met

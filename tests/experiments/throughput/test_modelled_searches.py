@@ -12,8 +12,10 @@ from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS
 from consensus_bench.experiments.throughput.run import run_throughput, searches
+from consensus_bench.experiments.throughput.tables import capacity_tables
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
+from consensus_bench.folder.tables import write_tables
 
 BATCHED = 1e6 / (10 + 150 / 100)
 MAXIMUM = "max_throughput_ops"
@@ -63,8 +65,8 @@ SEARCHES = {
 
 
 def record(findings, folder):
-    write_capacity(folder, findings)
-    lines = [run_line(run) for each in findings for run in each.runs]
+    write_tables(folder, capacity_tables(findings))
+    lines = [run_line(run) for each in findings for run, _ in each.finished]
     return "\n".join([*lines, *((folder / f"{name}.csv").read_text() for name in ("capacity", "probes", "lag"))])
 
 
@@ -77,8 +79,7 @@ def test_each_variant_of_a_comparison_finds_the_limit(name, golden, tmp_path):
     assert found == {
         variant: (pytest.approx(ops, rel=0.005), resource) for variant, (ops, resource) in expected.items()
     }
-    assert task.urgent is (name == "local-reads"), "only estimates without a sweep come first"
-    golden(f"searches/estimate-{name}.txt", f"{task.key} weight={task.weight:.6g}\n{record(findings, tmp_path)}")
+    golden(f"searches/estimate-{name}.txt", f"weight={task.weight:.6g}\n{record(findings, tmp_path)}")
 
 
 @pytest.mark.parametrize("name", SEARCHES)
@@ -88,7 +89,7 @@ def test_a_search_finds_the_limit(name, golden, tmp_path):
     text = record([Findings(replace(search, checks_lag=True), model)], tmp_path)
     [row] = read_csv(tmp_path / "capacity.csv")
     assert {column: float(row[column]) for column in expected} == pytest.approx(expected, rel=0.025)
-    golden(f"searches/{name}.txt", f"{search.key} weight={search.weight:.6g}\n{text}")
+    golden(f"searches/{name}.txt", f"weight={search.weight:.6g}\n{text}")
 
 
 def test_the_load_at_which_all_keep_up_is_below_the_maximum():
@@ -166,7 +167,7 @@ def test_a_short_level_that_passes_an_overload_does_not_overrule_a_search_at_ful
 
     before_sweep = Findings(replace(search, before_sweep=True), Model())
     found = Findings(search, passing_every_level)
-    assert max(run.level for run in found.runs if run.purpose == "load") > found.capacity.ops
+    assert max(run.level for run, _ in found.finished if run.purpose == "load") > found.capacity.ops
     assert (found.capacity, found.probes) == (before_sweep.capacity, before_sweep.probes)
 
 

@@ -103,7 +103,7 @@ def test_a_search_and_an_estimate_and_their_sweeps_measure_after_the_lag():
     for search in (planned(**LAGS_LATE, load_rates="auto"), estimate):
         found = Findings(search, behind_a_late_lag)
         assert found.capacity.ops == pytest.approx(1500)
-        levels = [(run.level, found.results[run.key].numbers) for run in found.runs if run.purpose == "load"]
+        levels = [(run.level, outcome.numbers) for run, outcome in found.finished if run.purpose == "load"]
         assert levels and all(numbers.backlog.grows == (rate > 1500) for rate, numbers in levels)
 
 
@@ -112,7 +112,7 @@ def test_a_search_and_an_estimate_and_their_sweeps_measure_after_the_lag():
 def test_only_a_protocol_whose_replicas_lag_late_is_measured_again(protocol, runs, first):
     prober = Prober(planned(protocols=[protocol]), system(lambda _: with_lag(first)))
     prober.probe(1000)
-    assert len(prober.runs) == runs
+    assert len(prober.finished) == runs
 
 
 @pytest.mark.parametrize(("preloaded", "runs"), [(True, 2), (False, 1)])
@@ -120,21 +120,21 @@ def test_a_sustained_probe_on_a_full_link_is_repeated_only_with_a_preloaded_stor
     search = planned(protocols=["epaxos"], workload={"preloaded": preloaded})
     prober = Prober(search, system(lambda rate: with_lag(probe(rate, link=0.95))))
     prober.probe(1000)
-    assert len(prober.runs) == runs
+    assert len(prober.finished) == runs
 
 
 def test_a_latency_run_waits_for_the_lag_although_its_own_start_looks_steady():
     prober = Prober(planned(**LAGS_LATE), behind_a_late_lag)
     prober.probe(800)
     prober.probe_with(prober.search.settings(600))
-    assert prober.runs[-1].settings.warmup_s / 2 > 0.4 / (800 / 700 - 1)
+    assert prober.finished[-1][0].settings.warmup_s / 2 > 0.4 / (800 / 700 - 1)
 
 
 def test_a_probe_in_which_the_lag_begins_is_repeated_from_where_it_ended():
     results = iter([probe(1300, 1040, network_card=1), probe(1300, network_card=0.8)])
     prober = Prober(planned(**LAGS_LATE), system(lambda _: with_lag(next(results))))
     assert not prober.probe(1300).saturated
-    first, repeat = (run.settings for run in prober.runs)
+    first, repeat = (run.settings for run, _ in prober.finished)
     assert repeat.warmup_s / 2 == first.duration_s
 
 
@@ -158,7 +158,7 @@ def test_a_close_probe_with_batches_is_repeated(batch_size, served, runs):
 
     prober = Prober(planned(options={"*": {"batch_size": batch_size}}), system(probe_at))
     prober.probe(8000)
-    assert len(prober.runs) == runs
+    assert len(prober.finished) == runs
 
 
 @pytest.mark.parametrize(("latency_ms", "runs"), [(50, 2), (1000, 3)])
@@ -169,7 +169,7 @@ def test_a_close_probe_with_slow_batches_is_lengthened_twice(latency_ms, runs):
 
     prober = Prober(planned(options={"*": {"batch_size": 10}}), system(probe_at))
     prober.probe(750)
-    assert len(prober.runs) == runs
+    assert len(prober.finished) == runs
 
 
 @pytest.mark.parametrize(
@@ -216,9 +216,9 @@ def test_a_maximum_that_random_arrivals_refute_is_lowered_with_or_without_a_swee
     found = bursty(lambda rate: probe(rate, cpu=rate / 70) if rate < 70 else overloaded(rate), load_rates=load_rates)
     assert 70 / 1.1 <= found.capacity.ops < 70
     assert found.capacity.resource == "CPU"
-    levels = [run.settings.workload.rate for run in found.runs if run.purpose == "load"]
+    levels = [run.settings.workload.rate for run, _ in found.finished if run.purpose == "load"]
     assert len({*levels}) == len(levels) == (7 if load_rates else 0)
-    assert len({run.key for run in found.runs}) == len(found.runs)
+    assert len({run.key for run, _ in found.finished}) == len(found.finished)
 
 
 def test_timeouts_that_begin_far_below_the_paced_maximum_lower_it_that_far():
@@ -242,7 +242,7 @@ def test_timeouts_at_any_load_do_not_lower_the_maximum():
 
 def test_the_sweep_reuses_the_run_that_confirms_the_maximum():
     found = bursty(lambda rate: probe(rate, cpu=rate / 100), load_rates="auto")
-    assert [run.purpose for run in found.runs if run.settings.workload.rate == 85] == ["load"]
+    assert [run.purpose for run, _ in found.finished if run.settings.workload.rate == 85] == ["load"]
 
 
 @pytest.mark.slow

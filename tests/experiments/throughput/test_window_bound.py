@@ -23,5 +23,5 @@ from consensus_bench.experiments.throughput.tasks import scorecard_searches
 def test_a_leader_sends_one_window_per_round_trip_to_its_nearest_follower(sites, size_kb, rtt_ms):
     setup = prepare(make_scenario({"protocols": ["raft"], "sites": sites, "workload": {"size": 1024 * size_kb}}))
     search = next(each for each in scorecard_searches(setup) if each.variant == "unbatched")
-    found = Findings(replace(search, before_sweep=True), lambda run: measure(run))
+    found = Findings(replace(search, before_sweep=True), measure)
     assert found.capacity.ops == pytest.approx(setup.profile.tcp_window_kb / size_kb * 1000 / rtt_ms, rel=0.03)

@@ -5,6 +5,7 @@ from typing import get_args
 import pandas as pd
 import run_folder
 
+from consensus_bench.experiments.comparison.workloads import WorkloadName
 from consensus_bench.report import load
 from consensus_bench.report.compare.samples.workloads import by_workload, choices_tables
 

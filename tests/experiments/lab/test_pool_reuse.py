@@ -3,11 +3,12 @@
 import multiprocessing
 import os
 import signal
+from collections.abc import Iterator
 
 import pytest
 
 from consensus_bench.lab import pool
-from consensus_bench.lab.pool import WorkerDied, cancelled, in_order, reusing_workers, submitted
+from consensus_bench.lab.pool import WorkerDied, _sigint_deferred, cancelled, in_order, reusing_workers, submitted
 
 
 def call(function, *arguments):
@@ -56,3 +57,21 @@ def test_a_worker_that_dies_while_idle_fails_no_task():
         worker = call(os.getpid)
         os.kill(worker, signal.SIGKILL)
         assert call(os.getpid) != worker
+
+
+@pytest.fixture
+def _ctrl_c() -> Iterator[None]:
+    """Install the default SIGINT handler, because background jobs ignore the signal."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
+
+
+@pytest.mark.usefixtures("_ctrl_c")
+def test_sigint_is_deferred_while_workers_start() -> None:
+    reached = []
+    with pytest.raises(KeyboardInterrupt), _sigint_deferred():
+        signal.raise_signal(signal.SIGINT)
+        reached.append(True)
+    assert reached
+    assert signal.getsignal(signal.SIGINT) is signal.default_int_handler
