@@ -195,8 +195,9 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
     if claim is None:
         outputs += [f"{FOLDER}/{name}" for name in _FILES if name != "*.new"]
     check_output(folder, *outputs)
-    if claim is None and manifest is None and (folder / "report.html").exists():  # another command's report
-        raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move report.html")
+    for page in ("report.html", "plan.html"):  # of a result whose settings are unknown
+        if claim is None and manifest is None and (folder / page).exists():
+            raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {page}")
 
     if claim:
         stored = claim.scenario

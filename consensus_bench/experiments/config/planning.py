@@ -96,5 +96,5 @@ class Planning(Config, frozen=True, kw_only=True):
         "write_p50_ms=150 (repeatable). Exit with status 1 if the advised deployment exceeds it."))] = ()
     no_proof: Annotated[bool, Setting("Do not validate the best deployments by simulation.", common=True)] = False
     jobs: Annotated[int, shared.JOBS] = 0
-    out: Annotated[str, replace(shared.OUT, default_text="results/runs/plan")] = ""
+    out: Annotated[str, shared.OUT] = ""
     # fmt: on

@@ -13,18 +13,22 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.placement.steady_state import closed_form_verdicts, saved_scenario, simulated_verdicts
 from consensus_bench.experiments.runs.etcd_database import ETCD_PRESET, database_pauses_ms, with_database
 from consensus_bench.folder.plan.results import Plan
+from consensus_bench.lab.lab import Lab
 from consensus_bench.topology.placement import Deployment, Placement
 
 
-def with_verdicts(plan: Plan, placement: Placement, *, simulate: bool) -> tuple[Plan, list[str]]:
-    """Return ``plan`` with the verdicts on its ``given_limits``, and the properties that their simulations violated."""
+def with_verdicts(plan: Plan, placement: Placement, lab: Lab | None = None) -> tuple[Plan, list[str]]:
+    """Return ``plan`` with the verdicts on its ``given_limits``, and the properties that their simulations violated.
+
+    Without a ``lab``, only the closed forms are judged.
+    """
     if not plan.given_limits:
         return plan, []
     plan = replace(plan, calculated_limits=[], simulated_limits=[])
-    plan, violated = _also_judged(plan, placement, plan.advised, simulate)
+    plan, violated = _also_judged(plan, placement, plan.advised, lab)
 
     for rival in _rivals(plan):
-        plan, also_violated = _also_judged(plan, placement, rival, simulate)
+        plan, also_violated = _also_judged(plan, placement, rival, lab)
         violated += also_violated
     return plan, violated
 
@@ -37,11 +41,11 @@ def _rivals(plan: Plan) -> list[Deployment]:
     return [each for each in others if misses or each == plan.rows[0] or named & {*each.protocols}]
 
 
-def _also_judged(plan: Plan, placement: Placement, deployment: Deployment, simulate: bool) -> tuple[Plan, list[str]]:
+def _also_judged(plan: Plan, placement: Placement, deployment: Deployment, lab: Lab | None) -> tuple[Plan, list[str]]:
     limits = plan.given_limits
     scenario = saved_scenario(plan, placement.demand, deployment, limits)
     calculated = closed_form_verdicts(placement, deployment, limits)
-    simulated, violated = simulated_verdicts(placement, deployment, limits, **scenario) if simulate else ([], [])
+    simulated, violated = simulated_verdicts(lab, placement, deployment, limits, **scenario) if lab else ([], [])
 
     pauses_ms = _pauses_ms(scenario) if ETCD_PRESET in deployment.protocols else {}
     calculated = [*plan.calculated_limits, *(with_database(each, pauses_ms) for each in calculated)]

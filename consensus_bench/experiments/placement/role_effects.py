@@ -8,10 +8,11 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.placement.traffic import traffic_per_operation
 from consensus_bench.folder.plan.results import RoleEffect, Traffic
+from consensus_bench.lab.lab import Lab
 from consensus_bench.topology.placement import Deployment, Placement, region_of
 
 
-def role_effects(placement: Placement, deployment: Deployment, size: int | None) -> Iterator[RoleEffect]:
+def role_effects(lab: Lab, placement: Placement, deployment: Deployment, size: int | None) -> Iterator[RoleEffect]:
     """Yield ``deployment`` and then its variants, which keep its leader.
 
     Traffic is simulated for values of ``size`` bytes, unless that is None.
@@ -31,7 +32,7 @@ def role_effects(placement: Placement, deployment: Deployment, size: int | None)
 
     def traffic(simulated: Deployment, ignored: list[str]) -> Traffic | None:
         load = replace(demand, witnesses_serve=False) if ignored else demand
-        return None if size is None else traffic_per_operation(topology, load, simulated, size, ignored)
+        return None if size is None else traffic_per_operation(lab, topology, load, simulated, size, ignored)
 
     yield RoleEffect("none", "", "", deployment, traffic(deployment, []))
     for role, members in (("witness", deployment.witnesses), ("learner", deployment.learners)):

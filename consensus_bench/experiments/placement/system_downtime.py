@@ -19,7 +19,7 @@ from consensus_bench.experiments.placement.simulate import crashing, results_of,
 from consensus_bench.folder.plan.conditions import Conditions
 from consensus_bench.folder.plan.results import TRIALS
 from consensus_bench.folder.plan.system_settings import SystemDowntime, SystemSettings
-from consensus_bench.lab.lab import Progress
+from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
@@ -49,11 +49,10 @@ _DEFAULT_CLIENTS: Final = Clients()
 
 @phase("measuring each system's downtime")
 def system_downtimes(
+    lab: Lab,
     topology: Topology,
     deployment: Deployment,
     systems: Sequence[SystemSettings],
-    progress: Progress,
-    jobs: int,
     profile: str | Profile = DEFAULT_PROFILE,
     *,
     fewer_trials: bool = False,
@@ -67,18 +66,17 @@ def system_downtimes(
         name: _trials(topology, deployment, Conditions(profile, each), lost, count, clients)
         for name, each in presets.items()
     }
-    found = _executed(planned, progress, jobs)
+    found = _executed(lab, planned)
     return {each.system: found[each.protocol] for each in systems if each.protocol}
 
 
 @phase("measuring the loss of each region")
 def worst_region_loss(
+    lab: Lab,
     topology: Topology,
     deployment: Deployment,
     conditions: Conditions,
     crash: SystemDowntime,
-    progress: Progress,
-    jobs: int,
     clients: Clients = _DEFAULT_CLIENTS,
 ) -> tuple[str, SystemDowntime | None]:
     """Return the region whose loss causes the longest downtime, and that, or None if the loss leaves no majority.
@@ -97,14 +95,14 @@ def worst_region_loss(
         for region in voters
         if region not in known
     }
-    found = known | _executed(planned, progress, jobs)
+    found = known | _executed(lab, planned)
     worst = max(found, key=lambda region: found[region].median_ms)
     violated = sorted({name for each in found.values() for name in each.violated})
     return worst, msgspec.structs.replace(found[worst], violated=tuple(violated))
 
 
-def _executed(planned: Mapping[str, list[Run]], progress: Progress, jobs: int) -> dict[str, SystemDowntime]:
-    results = results_of(planned.values(), progress, jobs)
+def _executed(lab: Lab, planned: Mapping[str, list[Run]]) -> dict[str, SystemDowntime]:
+    results = results_of(lab, planned.values())
     return {name: _downtime([results[trial.key] for trial in group]) for name, group in planned.items()}
 
 

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
-from consensus_bench.api import plan_inputs as inputs
-from consensus_bench.api.keywords import configured
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.ignored import ignored_fields
 from consensus_bench.experiments.config.planning import Planning
-from consensus_bench.experiments.config.profile_tables import with_measurement
+from consensus_bench.experiments.config.profile_tables import resolved, with_measurement
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS
+from consensus_bench.experiments.placement import inputs
 from consensus_bench.experiments.placement.steady_state import latency_limit
 from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.folder.plan.system_settings import SYSTEMS
@@ -66,6 +65,18 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
     """The flags that list more replicas in a region than ``--per-region`` allows, and that number."""
 
     @property
+    def identity(self) -> dict[str, Any]:
+        """The settings that tell one plan from another. Two of them change it by being named at their default."""
+        identity = self.given.identity()
+        if "profile" in identity:
+            identity["profile"] = resolved(self.profile)
+        if self.also_named:
+            identity["protocols"] = list(self.given.protocols)
+        if self.most_zones is not None:
+            identity["per_region"] = self.given.per_region
+        return dict(msgspec.json.decode(msgspec.json.encode(identity)))
+
+    @property
     def raft_demand(self) -> Demand:
         """The demand for Raft, which has no quorum reads."""
         if self.given.read_by == "quorum":
@@ -105,11 +116,9 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
         return warnings
 
 
-def plan_request(keywords: Mapping[str, Any]) -> PlanRequest:
-    """Raise ``ConfigError`` for the first invalid argument."""
-    given = configured(Planning, keywords)
+def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
+    """Raise ``ConfigError`` for the first invalid argument. ``named`` are the settings that the user stated."""
     profile, measurement = with_measurement(given.profile)
-    named = [name for name, value in keywords.items() if value is not None]
     given = inputs.with_system(given, named, measurement)
     matrix = load_topology(given.topology, ZONE_RTT_MS if given.zone_rtt_ms is None else given.zone_rtt_ms, given.table)
     matrix = matrix.for_folder()

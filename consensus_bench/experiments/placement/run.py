@@ -1,0 +1,81 @@
+"""The experiment of ``plan`` (docs/planning.md), and its folder."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+from consensus_bench.contract.output import check_output, images
+from consensus_bench.experiments.config.scenario import scenario_toml
+from consensus_bench.experiments.placement.proof import proven
+from consensus_bench.experiments.placement.ranking import Ranking
+from consensus_bench.experiments.placement.request import PlanRequest
+from consensus_bench.experiments.placement.simulate import Unfinished
+from consensus_bench.experiments.placement.steady_state import saved_scenario
+from consensus_bench.experiments.runs.provenance import code_state_of, sources_hash
+from consensus_bench.experiments.runs.used_inputs import UsedInputs
+from consensus_bench.folder.plan.results import Plan
+from consensus_bench.folder.plan.system_settings import SYSTEMS
+from consensus_bench.folder.tables import Results, Tables
+from consensus_bench.lab.conduct import conduct
+from consensus_bench.lab.lab import Lab, Progress
+from consensus_bench.lab.output_folder import OutputFolder, check_folder_matches
+from consensus_bench.lab.workers import Processes
+from consensus_bench.topology.placement import Deployment
+
+RAFT_PLAN: Final = "plan-raft.toml"
+"""The scenario file of the best Raft deployment. It is written even if Raft is not among the compared protocols."""
+SYSTEM_PLANS: Final = {system: f"plan-{system}.toml" for system in SYSTEMS}
+_FILES: Final = ("plan.toml", RAFT_PLAN, *SYSTEM_PLANS.values(), "plan.json", "plan.html", *images("map"))
+
+
+class _PlanFolder(OutputFolder):
+    def is_complete(self) -> bool:
+        """The files do not hold a whole ``Plan``, so repeating a finished one computes it again."""
+        return False
+
+
+def check_out(request: PlanRequest) -> None:
+    """Raise ``ConfigError`` if ``--out`` holds anything but this plan."""
+    if out := request.given.out:
+        check_folder_matches(Path(out), request.identity)
+        check_output(Path(out), *_FILES)
+
+
+def conduct_plan(
+    request: PlanRequest, ranking: Ranking, command: str, write_pages: Callable[[Plan, Path], None], progress: Progress
+) -> tuple[Path, Plan]:
+    """Run or resume the simulations, and write the folder. ``write_pages`` adds the files that show the plan."""
+    topology = request.topology
+    inputs = (sources_hash(request.searched), topology.sites, topology.columns, topology.values)
+    code = code_state_of(sha256(repr(inputs).encode()).hexdigest())
+    folder = _PlanFolder("plan", request.identity, code, request.given.out, _FILES)
+    plan = ranking.plan
+
+    def experiment(lab: Lab) -> Results | None:
+        nonlocal plan
+        try:
+            plan = proven(lab, request, ranking)
+        except Unfinished:
+            return None
+
+        table = {"topology": topology.path, "table": topology.table}
+        UsedInputs.of(table).write(table, folder.stage, folder.path)
+        write_pages(plan, folder.stage)
+        manifest = {"kind": "plan", "command": command}
+        return Results(_scenarios(request, plan, ranking.requested.best[0], ranking.raft), manifest, lab.finished)
+
+    return conduct(experiment, folder, Processes(request.given.jobs), progress).path, plan
+
+
+def _scenarios(request: PlanRequest, ranked: Plan, best: Deployment, raft: Deployment) -> Tables:
+    """Return the text of each scenario file, by its name."""
+    saved = {"plan.toml": (request.requested_demand, best), RAFT_PLAN: (request.raft_demand, raft)}
+    if system := request.given.system:
+        saved[SYSTEM_PLANS[system]] = (request.demand, ranked.found.best[0])
+    return {
+        name: scenario_toml({"name": "plan", **saved_scenario(ranked, demand, deployment, request.limits)})
+        for name, (demand, deployment) in saved.items()
+    }
