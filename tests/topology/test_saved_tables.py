@@ -50,6 +50,11 @@ def test_a_table_that_is_lined_up_with_tabs(load, stop, name, position):
         assert (found.sites, found.rtt_ms, found.warnings) == (sites, RTT_MS, ()), text
 
 
+def test_a_triangle_that_is_lined_up_with_tabs(load):
+    text = "\t\telm\tfir\tNew York\nelm\t\t-\t30\t50\nfir\t\t\t-\t70\nNew York\t\t\t-\n"
+    assert load(text).rtt_ms == RTT_MS
+
+
 def test_tabs_that_pad_without_lining_up(load):
     text = "from\tto\t\trtt_ms\nelm\tfir\t\t30\nelm\tFrankfurt am Main\t50\nfir\tFrankfurt am Main\t70\n"
     assert load(text).rtt_ms == RTT_MS
@@ -74,6 +79,11 @@ def test_a_header_with_another_separator(load, header, rows):
     lines = ["elm fir 1 30000", "elm oak 1 50000", "fir oak 1 70000"]
     text = "\n".join([header.join(["from", "to", "hops", "rtt_us"]), *(line.replace(" ", rows) for line in lines)])
     assert load(text).rtt_ms == RTT_MS
+
+
+def test_a_header_that_may_be_a_caption_is_refused_with_its_line(load):
+    with pytest.raises(ConfigError, match="line 1 has one cell and the next 4"):
+        load("Von Nach Min Avg\nelm\tfir\t29\t30\nelm\toak\t49\t50\nfir\toak\t69\t70\n")
 
 
 def test_a_row_with_another_separator(load):
