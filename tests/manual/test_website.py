@@ -9,9 +9,9 @@ from lxml.html import fragment_fromstring, tostring
 from visitor_searches import SEARCHES
 
 from consensus_bench.report import load
-from consensus_bench.report.common.pages.page import Table
 from consensus_bench.report.compare.text.conclusions import main_answers
 from consensus_bench.report.compare.text.rows import score_rows
+from consensus_bench.report.document.blocks import Table
 from tools.website.keywords import KEYWORDS, WEIGHTS
 from tools.website.links import problems
 from tools.website.navigation import sections

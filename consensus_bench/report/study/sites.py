@@ -7,9 +7,9 @@ from statistics import median_low
 from typing import Final
 
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.report.common.formatting import percent
+from consensus_bench.report.common.formatting import MISSING, number, percent
 from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
-from consensus_bench.report.common.pages.page import MISSING, Table, number
+from consensus_bench.report.document.blocks import Table
 from consensus_bench.report.frames import Frame, Series, split_by
 from consensus_bench.report.study.extents import value_words
 from consensus_bench.report.study.measures import AVAILABILITY, FAST_PATH, Measure

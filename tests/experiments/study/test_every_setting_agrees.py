@@ -32,8 +32,8 @@ from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.checks import general_warnings
 from consensus_bench.report.common.outcomes.impact import outage_text
-from consensus_bench.report.common.pages.page import Table
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
+from consensus_bench.report.document.blocks import Table
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.study.extents import value_words
 from consensus_bench.report.study.sites import site_tables

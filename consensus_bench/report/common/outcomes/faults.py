@@ -7,8 +7,9 @@ from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import condition
+from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import named_target
 from consensus_bench.report.frames import Frame, records, split_by
 from consensus_bench.report.load import ComparisonFolder

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.common.formatting import Places, display_name
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import (
     Named,
     named_fault,

@@ -6,7 +6,7 @@ import known_runs as known
 import pytest
 from known_runs import EU, US, change
 
-from consensus_bench.report.common.formatting import Places
+from consensus_bench.report.common.places import Places
 from consensus_bench.report.compare.page.sites_section import sites_section
 from consensus_bench.report.memo import remembering
 

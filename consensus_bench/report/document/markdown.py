@@ -1,15 +1,28 @@
-"""Renders a report page as Markdown. All text is escaped, so that it renders as typed."""
+"""Renders a document as Markdown. All text is escaped, so that it renders as typed."""
 
 from __future__ import annotations
 
+import html
 import re
-from collections.abc import Sequence
-from itertools import chain, count
+from collections.abc import Collection, Iterable, Sequence
+from itertools import count
 from typing import Final
 from urllib.parse import quote
 
 from consensus_bench.report.common.pages.origin import UNKNOWN_ORIGIN, Origin
-from consensus_bench.report.common.pages.page import Card, Section, Table
+from consensus_bench.report.document.blocks import (
+    BEST,
+    Block,
+    Columns,
+    Figure,
+    Fold,
+    Headline,
+    Part,
+    Player,
+    Table,
+    Text,
+    with_content,
+)
 
 _INLINE: Final = re.compile(r"[\\`*\[\]|~$]|&(?=#?\w+;)|(?<![^\W_])_|_(?![^\W_])")
 """Matches inline markup. An underscore inside a word is not markup."""
@@ -22,45 +35,53 @@ def escaped(text: str) -> str:
     return re.sub(r"<(?=\S)", "&lt;", _INLINE.sub(r"\\\g<0>", text)).replace("\n", " ")
 
 
-def page_markdown(title: str, parts: Sequence[Section], origin: Origin = UNKNOWN_ORIGIN) -> str:
-    """Render a page that links to the PNG files in ``figures/``."""
+def page_markdown(
+    title: str, parts: Sequence[Part], drawn: Collection[str] = (), origin: Origin = UNKNOWN_ORIGIN
+) -> str:
+    """Render a page that links to the PNG files in ``figures/`` that are ``drawn``."""
     lines = [f"# {escaped(title)}", ""]
     for part in parts:
-        lines += _section(part, "##")
+        lines += [f"## {escaped(part.title)}", "", *blocks_markdown(with_content(part.blocks, drawn))]
     return "\n".join(lines) + origin_markdown(origin)
 
 
-def _section(part: Section, level: str) -> list[str]:
-    heading = [f"{level} {escaped(part.title)}", ""]
-    lines = _paragraphs(part.warnings)
-    if part.cards:
-        lines += [*_paragraphs([" ".join(part.setup)]), *chain(*map(_card, part.cards)), *heading]
-    else:
-        lines = [*heading, *lines]
+def blocks_markdown(blocks: Iterable[Block]) -> list[str]:
+    """Render blocks as lines."""
+    return [line for block in blocks for line in _block(block)]
 
-    lines += _paragraphs([*chain(*part.results)])
-    for table in part.headline:
-        lines += table_markdown(table)
-    lines += _paragraphs(part.text if part.cards else [*part.text, *part.setup])
-    for table in part.tables:
-        lines += table_markdown(table)
-    for name, caption in (*part.figures, *part.stills):
-        lines += _image(name, caption)
-    if part.notes:
-        lines += ["<details><summary>Notes</summary>", "", *_paragraphs(part.notes), "</details>", ""]
-    for subsection in part.subsections:
-        lines += _section(subsection, f"{level}#")
+
+def _block(block: Block) -> list[str]:
+    match block:
+        case Headline():
+            lines = [f"**{escaped(block.metric.capitalize())}.** {escaped(' '.join([block.text, *block.details]))}", ""]
+        case Text(style="command"):
+            lines = [*(f"    {line}" for line in block.text.splitlines()), ""]
+        case Text():
+            lines = _paragraphs([block.text])
+        case Table():
+            lines = table_markdown(block)
+        case Figure():
+            lines = _image(block.name, block.caption)
+        case Player():
+            lines = blocks_markdown(block.stills)
+        case Fold():
+            summary = f"<details><summary>{html.escape(block.title)}</summary>"
+            lines = [summary, "", *blocks_markdown(block.blocks), "</details>", ""]
+        case Columns():
+            lines = [line for part in block.parts for line in _column(part)]
+        case _:
+            lines = _paragraphs([block])
     return lines
 
 
-def _card(card: Card) -> list[str]:
+def _column(part: Part) -> list[str]:
     """A caption is also a paragraph, because it has results."""
-    heading = ": ".join(filter(None, (card.title, card.verdict)))
-    lines = [f"### {escaped(heading)}", "", *_paragraphs([card.cause, card.exceptions])]
-    if card.table.rows:
-        lines += table_markdown(card.table)
-    for name, caption in card.figures:
-        lines += [*_image(name, card.title), *_paragraphs([caption])]
+    lines = []
+    for block in part.blocks:
+        if isinstance(block, Figure):
+            lines += [*_image(block.name, part.title), *_paragraphs([block.caption])]
+        else:
+            lines += _block(block)
     return lines
 
 
@@ -88,6 +109,8 @@ def table_markdown(table: Table) -> list[str]:
         return f"| {' | '.join(texts)} |"
 
     rule = ["---"] * table.texts + ["---:"] * (len(table.columns) - table.texts)
+    if table.columns[-1] == BEST:
+        rule[-1] = "---"
     caption = [f"*{escaped(table.caption)}*", ""] if table.caption else []
     footnote = [f"*{escaped(table.footnote)}*", ""] if table.footnote else []
     return [*caption, row(table.columns), row(rule), *map(row, table.shown_rows, count()), "", *footnote]

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.inputs.notices import warn_once
-from consensus_bench.report.common.pages.page import Table
+from consensus_bench.report.document.blocks import Table
 
 _COLUMN_PT: Final = 229
 _PAGE_PT: Final = 469

@@ -1,0 +1,241 @@
+"""Words a topic's verdict. This module sees only rows, so a headline can quote nothing but its table."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from consensus_bench.contract.text import joined
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.document.blocks import Headline
+from consensus_bench.report.document.table import doubt_sentences, doubts, is_ranked, with_unit
+from consensus_bench.report.model import Measure, Row, Topic
+from consensus_bench.report.ranking import Verdict, favoured, verdict
+
+_SPOKEN: Final = {0.0: "zero", math.inf: "unbounded"}
+"""How a sentence names the values for which a table has a word."""
+_NAMED_VALUES: Final = 3
+"""More values than these are quoted as a range."""
+_NAMED_ROWS: Final = 3
+_NO_WINNER: Final = {
+    "tie": "the protocols tie",
+    "trade-off": "there is a trade-off",
+    "uncertain": "the order is unclear",
+    "not ranked": "the protocols are not ranked",
+}
+
+
+class _Quantity(NamedTuple):
+    """One measure of one row."""
+
+    row: Row
+    position: int
+
+    @property
+    def measure(self) -> Measure:
+        return self.row.measures[self.position]
+
+    @property
+    def noun(self) -> str:
+        return self.measure.noun or self.measure.name
+
+    @property
+    def subject(self) -> str:
+        return f"{self.noun} {self.row.phrase}".rstrip()
+
+    def text(self, protocol: str) -> str:
+        estimate = self.row.cells[protocol][self.position]
+        if math.isnan(estimate.value):
+            return "unknown"
+        if estimate.value in self.measure.words:
+            return _SPOKEN.get(estimate.value, self.measure.words[estimate.value])
+        return with_unit(self.measure, estimate)
+
+    def groups(self, protocols: Iterable[str]) -> dict[str, list[str]]:
+        """Group the protocols by their printed value, best first."""
+        known = [name for name in protocols if name in self.row.cells]
+        sign = -1 if self.measure.better == "higher" else 1
+        values = {name: sign * self.row.cells[name][self.position].value for name in known}
+        ordered = sorted(known, key=lambda name: (math.isnan(values[name]), values[name]))
+        return {text: [name for name in known if self.text(name) == text] for text in map(self.text, ordered)}
+
+
+def headline(topic: Topic) -> Headline:
+    """State the verdict with the values on which it rests, then its doubts and the rows in which it changes."""
+    rows = topic.deciding_rows
+    if not rows:
+        first, *rest = _by_row(topic)
+        return Headline(topic.metric, first, tuple(rest))
+
+    found = verdict(rows)
+    if not any(map(is_ranked, rows)):
+        first, *rest = _unranked(rows)
+    elif found.winners:
+        first, *rest = _win(topic, found)
+    else:
+        first, *rest = _without_winner(topic, found)
+    on_doubts = doubt_sentences(doubts(rows), topic.protocols)
+    return Headline(topic.metric, first, (*rest, *on_doubts, *_changes(topic, found)))
+
+
+def _win(topic: Topic, found: Verdict) -> Iterator[str]:
+    """Quote the first measure of each deciding row, and any other without which a loser would not be beaten."""
+    losers = [name for name in _protocols(topic.deciding_rows) if name not in found.winners]
+    leads = [found.duels[winner, loser].leads[0] for winner in found.winners for loser in losers]
+    ranked = _ranked(topic.deciding_rows)
+    reasons = [each for each in ranked if any(each.row is lead.row and each.measure == lead.measure for lead in leads)]
+    quoted = [each for each in ranked if each in reasons or each == _ranked([each.row])[0]]
+
+    if len(reasons) > 1:
+        yield f"{_wins(found)} overall."
+    else:
+        [main] = reasons
+        quoted.remove(main)
+        claim = _wins(found, topic.praise) if main == ranked[0] else f"{_wins(found)} by the {main.noun}"
+        ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.subject} is {_span(main, found.winners)}"
+        yield f"{claim}: {ours}, against {_of_losers(main, losers)}."
+    yield from (_sentence(_quote(each)) for each in quoted)
+
+
+def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
+    rows = topic.deciding_rows
+    ranked = _ranked(rows)
+    if found.kind == "trade-off":
+        sides = [(each, favoured(each.row, each.position, found.front)) for each in ranked]
+        sides = [(each, names) for each, names in sides if len(names) < len(found.front)]
+        clauses = [f"the {each.subject} favours {_names(names)}" for each, names in sides]
+        yield _sentence(f"a trade-off: {'; '.join(clauses)}")
+        yield from (_sentence(_quote(each)) for each, _ in sides)
+    else:
+        first, *others = (_ranked([row])[0] for row in rows if _ranked([row]))
+        has_order = any(each.kind == "win" for each in found.duels.values())
+        claim = "no protocol clearly beats all others" if has_order else _NO_WINNER[found.kind]
+        yield _sentence(f"{claim}: {_quote(first)}")
+        yield from (_sentence(_quote(each)) for each in others)
+    yield from _pairs(_protocols(rows), found)
+
+
+def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:
+    """Say whom the unbeaten protocols beat."""
+    winners: dict[tuple[str, ...], list[str]] = {}
+    for name in protocols:
+        kinds = {rival: found.duels[name, rival].kind for rival in protocols if rival != name}
+        beaten = tuple(rival for rival, kind in kinds.items() if kind == "win")
+        if beaten and "loss" not in kinds.values():
+            winners.setdefault(beaten, []).append(name)
+    for beaten, names in winners.items():
+        yield f"{_names(names)} {'beats' if len(names) == 1 else 'beat'} {_names(beaten)}."
+
+
+def _unranked(rows: Sequence[Row]) -> Iterator[str]:
+    """Quote a single protocol, or measures that have no direction."""
+    for row in rows:
+        quantities = _ranked([row]) or [_Quantity(row, 0)]
+        if len(row.cells) != 1:
+            yield _sentence(_quote(quantities[0]))
+            continue
+        [name] = row.cells
+        first, *others = quantities
+        clauses = [f"the {first.subject} is {first.text(name)}", *(f"the {e.noun} {e.text(name)}" for e in others)]
+        yield _sentence(f"under {display_name(name)}, {joined(clauses)}")
+
+
+def _changes(topic: Topic, found: Verdict) -> Iterator[str]:
+    """Name the other rows that have other winners, and those that clearly deny the winners their win."""
+    changed = []
+    for index, row in enumerate(topic.rows):
+        if index not in topic.deciding and is_ranked(row):
+            own = verdict([row])
+            if own.winners != found.winners and own.kind in ("win", "tie", "trade-off"):
+                changed.append((row, own))
+    return _outcomes(topic, sorted(changed, key=lambda each: not each[1].winners), ("wins", "win"))
+
+
+def _by_row(topic: Topic) -> list[str]:
+    """Describe a topic of which no row decides."""
+    verdicts = [(row, verdict([row])) for row in topic.rows if is_ranked(row)]
+    if not verdicts:
+        return [_extent(topic)]
+    if len({(each.kind, each.winners) for _, each in verdicts}) == 1:
+        scope = "every row" if len(verdicts) == len(topic.rows) else "every ranked row"
+        return [f"In {scope}, {_outcome(verdicts[0][1], topic.praise)}."]
+    return [" ".join(_outcomes(topic, verdicts, topic.praise))]
+
+
+def _extent(topic: Topic) -> str:
+    ends = [_Quantity(row, 0) for row in (topic.rows[0], topic.rows[-1])[: len(topic.rows)]]
+    return " ".join(_sentence(_quote(each)) for each in ends)
+
+
+def _outcomes(topic: Topic, verdicts: Iterable[tuple[Row, Verdict]], praise: tuple[str, str]) -> Iterator[str]:
+    rows: dict[str, list[Row]] = {}
+    for row, found in verdicts:
+        rows.setdefault(_outcome(found, praise), []).append(row)
+    return (_sentence(f"{_where(topic, own)}, {outcome}") for outcome, own in rows.items())
+
+
+def _outcome(found: Verdict, praise: tuple[str, str]) -> str:
+    return _wins(found, praise) if found.winners else _NO_WINNER[found.kind]
+
+
+def _where(topic: Topic, rows: Sequence[Row]) -> str:
+    if len(rows) <= _NAMED_ROWS:
+        return joined([row.phrase or f'in the row "{row.label}"' for row in rows])
+    start = topic.rows.index(rows[0])
+    if topic.rows[start : start + len(rows)] == tuple(rows):
+        return f"from {rows[0].label} to {rows[-1].label}"
+    return f"in {'most' if 2 * len(rows) > len(topic.rows) else 'some'} rows"
+
+
+def _quote(quantity: _Quantity) -> str:
+    """Give one measure of every protocol."""
+    groups = quantity.groups(quantity.row.cells)
+    if not groups:
+        return f"the {quantity.subject} was not measured"
+    if len(groups) == 1 and len(quantity.row.cells) > 1:
+        return f"the {quantity.subject} is {next(iter(groups))} for {'both' if len(quantity.row.cells) == 2 else 'all'}"
+    return f"the {quantity.subject} is {_each(groups)}"
+
+
+def _of_losers(quantity: _Quantity, losers: Sequence[str]) -> str:
+    groups = quantity.groups(losers)
+    if len(losers) > 1 and not 1 < len(groups) < _NAMED_VALUES:
+        return f"{_span(quantity, losers)} for the others"
+    return _each(groups)
+
+
+def _each(groups: dict[str, list[str]]) -> str:
+    clauses = [f"{text} for {_names(names)}" for text, names in groups.items()]
+    if len(clauses) > 1 and any(len(names) > 1 for names in groups.values()):
+        return f"{', '.join(clauses[:-1])}, and {clauses[-1]}"
+    return joined(clauses)
+
+
+def _span(quantity: _Quantity, protocols: Sequence[str]) -> str:
+    texts = [*quantity.groups(protocols)]
+    if len(texts) == 1:
+        return texts[0]
+    low, high = (texts[-1], texts[0]) if quantity.measure.better == "higher" else (texts[0], texts[-1])
+    unit = f" {quantity.measure.unit}"
+    return f"{low.removesuffix(unit) if high.endswith(unit) else low} to {high}"
+
+
+def _ranked(rows: Iterable[Row]) -> list[_Quantity]:
+    return [_Quantity(row, position) for row in rows for position, each in enumerate(row.measures) if each.better]
+
+
+def _protocols(rows: Iterable[Row]) -> list[str]:
+    return [*dict.fromkeys(name for row in rows for name in row.cells)]
+
+
+def _wins(found: Verdict, verbs: tuple[str, str] = ("wins", "win")) -> str:
+    return f"{_names(found.winners)} {verbs[len(found.winners) > 1]}"
+
+
+def _names(protocols: Iterable[str]) -> str:
+    return joined([*map(display_name, protocols)])
+
+
+def _sentence(clause: str) -> str:
+    return f"{clause[0].upper()}{clause[1:]}."

@@ -1,0 +1,89 @@
+"""Renders a document as an HTML page, or as a fragment for a notebook."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from itertools import groupby
+from typing import TYPE_CHECKING, Any, Final
+
+from msgspec.structs import replace
+
+from consensus_bench.report.common.drawing.style import NARROW_INCHES
+from consensus_bench.report.common.pages.origin import ORIGIN_STYLE, UNKNOWN_ORIGIN, Origin
+from consensus_bench.report.document.blocks import Block, Part, Player, Text, figure_names, walk, with_content
+
+if TYPE_CHECKING:
+    from jinja2 import Template
+
+_FLAG: Final = re.compile(r"(?<![\w-])--[a-z][a-z-]{0,30}")
+"""A command-line flag, which a browser would otherwise wrap after any of its hyphens."""
+_BEFORE_UNIT: Final = re.compile(r"(?<=\d) (?=%|(?:[mµ]?s|ops/s|[KM]B|km)\b)")
+
+
+def page_html(title: str, parts: Sequence[Part], drawn: Mapping[str, str], origin: Origin = UNKNOWN_ORIGIN) -> str:
+    """Render a page. ``drawn`` maps figure names to SVG."""
+    parts = [replace(part, blocks=with_content(part.blocks, drawn)) for part in parts]
+    return _rendered(
+        "report.html.j2",
+        drawn,
+        title=title,
+        parts=parts,
+        keys={part.key for part in parts},
+        has_charts=any(' class="chart">' in drawn[name] for name in figure_names(parts)),
+        scripts=dict.fromkeys(block.script for block in walk(parts) if isinstance(block, Player)),
+        origin=origin,
+    )
+
+
+def notebook_html(blocks: Iterable[Block], drawn: Mapping[str, str]) -> str:
+    """Render a first screen for a notebook."""
+    return _rendered("notebook.html.j2", drawn, blocks=with_content(blocks, drawn), keys=set())
+
+
+def _by_type(blocks: Iterable[Block]) -> list[tuple[str, list[Block]]]:
+    """Group neighbours of one type, because figures and folds share a line, and the setup's lines a paragraph."""
+
+    def name(block: Block) -> str:
+        return "setup" if isinstance(block, Text) and block.style == "setup" else type(block).__name__
+
+    return [(each, [*group]) for each, group in groupby(blocks, name)]
+
+
+def load_template(name: str) -> Template:
+    """Load a template of a page. It escapes every value."""
+    from jinja2 import Environment, PackageLoader
+    from markupsafe import Markup, escape
+
+    def whole_flags(text: str) -> Markup:
+        return Markup(_FLAG.sub(r'<span class="s">\g<0></span>', str(escape(text))))
+
+    environment = Environment(
+        loader=PackageLoader("consensus_bench.report"), autoescape=True, trim_blocks=True, lstrip_blocks=True
+    )
+    environment.filters["whole_flags"] = whole_flags
+    environment.filters["whole_units"] = partial(_BEFORE_UNIT.sub, "\N{NO-BREAK SPACE}")
+    environment.filters["by_type"] = _by_type
+    environment.globals["origin_style"] = Markup(ORIGIN_STYLE)
+    return environment.get_template(name)
+
+
+def _rendered(template: str, drawn: Mapping[str, str], **data: Any) -> str:
+    from markupsafe import Markup
+
+    pictures = {name: Markup(_inline_svg(svg, name)) for name, svg in drawn.items()}
+    panels = {name for name, svg in drawn.items() if _inches(svg) < NARROW_INCHES}
+    return load_template(template).render(pictures=pictures, panels=panels, **data)
+
+
+def _inches(svg: str) -> float:
+    width = re.search(r'viewBox="0 0 ([\d.]+)', svg)
+    return float(width[1]) / 72 if width else math.inf
+
+
+def _inline_svg(svg: str, name: str) -> str:
+    """Make the SVG's ids unique within the page, and remove its fixed size so that it scales."""
+    svg = re.sub(r'(id="|url\(#|href="#)(?=[^<>]*>)', rf"\g<1>{name}-", svg)
+    return re.sub(r'<svg ([^>]*?)width="[^"]*" height="[^"]*"|<svg height="[^"]*"', r"<svg \1", svg, count=1)

@@ -1,0 +1,185 @@
+"""Lays out a topic as a table: a column per protocol, and each row's verdict."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Final
+
+from consensus_bench.contract.text import joined
+from consensus_bench.report.common.formatting import MISSING, display_name
+from consensus_bench.report.document.blocks import BEST, Table
+from consensus_bench.report.model import Estimate, Facts, Measure, Row, Topic
+from consensus_bench.report.ranking import Verdict, verdict
+
+DOUBT_MARK: Final = "*"
+_INDENT: Final = "  "
+_WITHOUT_WINNER: Final = {"uncertain": "unclear"}
+_LONGEST_NAMES: Final = 17
+_PARTS_ERROR: Final = 0.02
+"""Parts that miss their total by more than this share are not rounded to fit it."""
+
+
+def topic_table(topic: Topic) -> Table:
+    """The heading names the measures and the unit of the first row. Rows with others name their own."""
+    protocols = topic.protocols
+    usual = topic.rows[0].measures
+    said = doubts(topic.deciding_rows)
+    lines: list[list[str]] = []
+    best: set[tuple[int, int, int]] = set()
+
+    for row in topic.rows:
+        found = verdict([row]) if is_ranked(row) else None
+        if found:
+            best |= {(len(lines), 1 + protocols.index(name), position) for name, position in _leads(row, found)}
+        cells = [cell(row, name, usual) + DOUBT_MARK * _has_other_doubt(row, name, said) for name in protocols]
+        lines.append([_label(row, usual), *cells, outcome(found, [*row.cells]) if found else ""])
+        lines += [[*line, ""] for line in detail_lines(row, protocols, usual)]
+
+    columns = [_heading(topic), *map(display_name, protocols), BEST]
+    if not any(line[-1] for line in lines):
+        columns, lines = columns[:-1], [line[:-1] for line in lines]
+    others = doubts(row for row in topic.rows if any(_has_other_doubt(row, name, said) for name in row.cells))
+    footnote = " ".join([DOUBT_MARK, *doubt_sentences(others, protocols)]) if others else ""
+    return Table("", columns, lines, footnote=footnote, best=frozenset(best), pairs=True)
+
+
+def is_ranked(row: Row) -> bool:
+    """Whether a row can have a verdict."""
+    return len(row.cells) > 1 and any(measure.better for measure in row.measures)
+
+
+def outcome(found: Verdict, protocols: Sequence[str]) -> str:
+    """Name the winners, or the kind of a verdict that has none."""
+    names = ", ".join(map(display_name, found.winners))
+    losers = [name for name in protocols if name not in found.winners]
+    if len(names) > _LONGEST_NAMES and len(found.winners) > 1 and len(losers) == 1:
+        return f"all but {display_name(losers[0])}"
+    return names or _WITHOUT_WINNER.get(found.kind, found.kind)
+
+
+def number(measure: Measure, estimate: Estimate) -> str:
+    """Format one value without its unit. Tables, headlines and charts all use this."""
+    if math.isnan(estimate.value):
+        return MISSING
+    mark = "≥ " if estimate.is_least else "~" * estimate.is_rough
+    return measure.words.get(estimate.value) or mark + measure.number(estimate.value)
+
+
+def with_unit(measure: Measure, estimate: Estimate) -> str:
+    """Format one value, and add the unit unless it is a word."""
+    text = number(measure, estimate)
+    return f"{text} {measure.unit}".rstrip() if _is_number(measure, estimate) else text
+
+
+def cell(row: Row, protocol: str, usual: Sequence[Measure] = ()) -> str:
+    """Format one protocol's values. The unit is omitted if it is that of the ``usual`` measures."""
+    if protocol not in row.cells:
+        return MISSING
+    pairs = [*zip(row.measures, row.cells[protocol], strict=True)]
+    while len(pairs) > 1 and not pairs[-1][0].better and math.isnan(pairs[-1][1].value):
+        pairs.pop()
+    texts = [number(*each) for each in pairs]
+    numbers = [index for index, each in enumerate(pairs) if _is_number(*each)]
+    if not numbers:
+        return row.between.join(dict.fromkeys(texts))
+
+    unit = _unit(row.measures)
+    if not unit or unit != _unit(usual):
+        for index in numbers[-1:] if unit else numbers:
+            texts[index] = with_unit(*pairs[index])
+    return row.between.join(texts)
+
+
+def detail_lines(row: Row, protocols: Sequence[str], usual: Sequence[Measure] = ()) -> Iterator[list[str]]:
+    """Yield the label and the cells of each detail. Parts add up to their total as printed."""
+    parts = [each for each in row.details if isinstance(each, Row) and each.is_part]
+    shares = {name: iter(_rounded_parts(row, parts, name, usual)) for name in protocols}
+    for detail in row.details:
+        if isinstance(detail, Facts):
+            yield [_INDENT + detail.label, *(detail.cells.get(name, "") for name in protocols)]
+        elif detail.is_part:
+            yield [_INDENT + detail.label, *(next(shares[name]) for name in protocols)]
+        else:
+            cells = (cell(detail, name, usual) if name in detail.cells else "" for name in protocols)
+            yield [_INDENT + _label(detail, usual), *cells]
+            yield from ([_INDENT + label, *rest] for label, *rest in detail_lines(detail, protocols, usual))
+
+
+def doubts(rows: Iterable[Row]) -> dict[str, list[str]]:
+    """Return the protocols to which each doubt in ``rows`` applies."""
+    found: dict[str, dict[str, None]] = {}
+    for row in rows:
+        for name, estimates in row.cells.items():
+            for each in filter(lambda estimate: estimate.doubt, estimates):
+                found.setdefault(each.doubt, {})[name] = None
+    return {doubt: [*names] for doubt, names in found.items()}
+
+
+def doubt_sentences(found: Mapping[str, Sequence[str]], protocols: Collection[str]) -> list[str]:
+    """State each doubt, and whom it concerns unless it concerns all."""
+    return [
+        f"{doubt[0].upper()}{doubt[1:]}."
+        if len(names) == len(protocols)
+        else f"Under {joined([*map(display_name, names)])}, {doubt}."
+        for doubt, names in found.items()
+    ]
+
+
+def _has_other_doubt(row: Row, protocol: str, said: Mapping[str, Sequence[str]]) -> bool:
+    return any(each.doubt and protocol not in said.get(each.doubt, ()) for each in row.cells.get(protocol, ()))
+
+
+def _leads(row: Row, found: Verdict) -> Iterator[tuple[str, int]]:
+    """Yield each winner with the position of each measure in which it leads all losers."""
+    losers = [name for name in row.cells if name not in found.winners]
+    for name in found.winners:
+        for position, measure in enumerate(row.measures):
+            if all(any(lead.measure == measure for lead in found.duels[name, rival].leads) for rival in losers):
+                yield name, position
+
+
+def _is_number(measure: Measure, estimate: Estimate) -> bool:
+    return not math.isnan(estimate.value) and estimate.value not in measure.words
+
+
+def _unit(measures: Iterable[Measure]) -> str:
+    units = {measure.unit for measure in measures}
+    return units.pop() if len(units) == 1 else ""
+
+
+def _names(measures: Iterable[Measure]) -> str:
+    return " / ".join(measure.name for measure in measures)
+
+
+def _heading(topic: Topic) -> str:
+    measures = topic.rows[0].measures
+    statistics = ", ".join(filter(None, [_names(measures), _unit(measures)]))
+    return f"{topic.heading} ({statistics})" if topic.heading and statistics else topic.heading or statistics
+
+
+def _label(row: Row, usual: Sequence[Measure]) -> str:
+    is_plain = len(row.measures) == 1 or row.between != " / " or _names(row.measures) == _names(usual)
+    return row.label if is_plain else f"{row.label} ({_names(row.measures)})"
+
+
+def _rounded_parts(whole: Row, parts: Sequence[Row], protocol: str, usual: Sequence[Measure]) -> list[str]:
+    """Round the parts to the last digit of their printed total, and round up those with the largest remainders."""
+    plain = [cell(part, protocol, usual) if protocol in part.cells else "" for part in parts]
+    if not parts or not all(protocol in row.cells for row in (whole, *parts)):
+        return plain
+    measure, total = whole.measures[0], whole.cells[protocol][0]
+    values = [part.cells[protocol][0].value for part in parts]
+    printed = re.fullmatch(r"~?([\d,]+)\.?(\d*)", number(measure, total))
+    if not (printed and total.value and math.isclose(sum(values), total.value, rel_tol=_PARTS_ERROR)):
+        return plain
+
+    steps = int(printed[1].replace(",", "") + printed[2])
+    exact = [steps * value / sum(values) for value in values]
+    counts = [math.floor(each) for each in exact]
+    for index in sorted(range(len(exact)), key=lambda index: counts[index] - exact[index])[: steps - sum(counts)]:
+        counts[index] += 1
+    digits = len(printed[2])
+    unit = "" if measure.unit == _unit(usual) else measure.unit
+    return [f"{count / 10**digits:,.{digits}f} {unit}".rstrip() for count in counts]

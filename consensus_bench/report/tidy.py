@@ -1,0 +1,80 @@
+"""All estimates of a run as one tidy table, ``results.csv``."""
+
+from __future__ import annotations
+
+import csv
+import math
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from statistics import stdev
+from typing import Any, Final
+
+from consensus_bench.report.frames import Frame
+from consensus_bench.report.model import Estimate, Row, Topic
+
+RESULTS_CSV: Final = "results.csv"
+_NAMES: Final = ("condition", "protocol", "site", "measure")
+_NUMBERS: Final = ("value", "low", "high", "seeds", "sd")
+
+
+def tidy_rows(topics: Iterable[Topic]) -> list[dict[str, Any]]:
+    """Return a row per estimate, after the settings that vary. One that several topics show appears once."""
+    found = [each for topic in topics for row in (*topic.rows, *topic.by_site) for each in _estimates(row, {}, "")]
+    settings = [*dict.fromkeys(name for each in found for name in each if name not in (*_NAMES, *_NUMBERS))]
+    unique: dict[tuple[str, ...], dict[str, Any]] = {}
+    for each in found:
+        key = tuple(str(each.get(name)) for name in (*settings, *_NAMES))
+        unique.setdefault(key, {name: each.get(name) for name in (*settings, *_NAMES, *_NUMBERS)})
+    return [*unique.values()]
+
+
+def tidy_frame(topics: Iterable[Topic]) -> Frame:
+    """Return ``tidy_rows`` as a data frame."""
+    import pandas as pd
+
+    rows = tidy_rows(topics)
+    return pd.DataFrame(rows, columns=_columns(rows)).astype(dict.fromkeys(("value", "low", "high", "sd"), float))
+
+
+def write_tidy(topics: Iterable[Topic], path: Path) -> None:
+    """Write ``tidy_rows`` as a CSV file."""
+    rows = tidy_rows(topics)
+    with path.open("w", encoding="utf-8", newline="") as file:
+        writer = csv.DictWriter(file, _columns(rows), lineterminator="\n")
+        writer.writeheader()
+        writer.writerows(rows)
+
+
+def _columns(rows: list[dict[str, Any]]) -> list[str]:
+    return [*rows[0]] if rows else [*_NAMES, *_NUMBERS]
+
+
+def _estimates(row: Row, where: Mapping[str, Any], condition: str) -> Iterator[dict[str, Any]]:
+    """A detail has the settings of the row above it, and also its condition unless it names one."""
+    condition = row.condition or condition
+    where = {**where, **{name: value for name, value in row.where.items() if value != condition}}
+    for protocol, estimates in row.cells.items():
+        for measure, estimate in zip(row.measures, estimates, strict=True):
+            if not math.isnan(estimate.value):
+                names = dict(zip(_NAMES, (condition, protocol, row.site, measure.key), strict=True))
+                yield {**where, **names, **_numbers(estimate)}
+    for detail in row.details:
+        if isinstance(detail, Row):
+            yield from _estimates(detail, where, condition)
+
+
+def _numbers(estimate: Estimate) -> dict[str, float | None]:
+    """An end of the range that is open stays empty."""
+    values = [*map(float, estimate.by_seed.values())]
+    has_spread = len(values) > 1 and all(map(math.isfinite, values))
+    return {
+        "value": _short(estimate.value),
+        "low": _short(estimate.low) if math.isfinite(estimate.low) else None,
+        "high": _short(estimate.high) if math.isfinite(estimate.high) else None,
+        "seeds": len(values) or None,
+        "sd": _short(stdev(values)) if has_spread else None,
+    }
+
+
+def _short(value: float) -> float:
+    return float(f"{value:.8g}")
