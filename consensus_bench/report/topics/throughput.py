@@ -1,0 +1,270 @@
+"""The rows of maximum throughputs: the searches of ``throughput`` and of studies, and the estimates of ``compare``."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Mapping
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.outcomes.caveats import saturated, with_local_reads
+from consensus_bench.report.common.setup.presets import batching_alone
+from consensus_bench.report.frames import Frame, split_by
+from consensus_bench.report.model import Estimate, Measure, Row, Topic
+from consensus_bench.report.ranking import gap, verdict
+from consensus_bench.report.topics.maxima import NEVER_SATURATED, Maximum, configured, maxima
+from consensus_bench.report.topics.throughput_limits import limit_details, range_details
+from consensus_bench.report.topics.throughput_notes import (
+    FOLLOWERS_BATCH,
+    fault_notes,
+    limit_notes,
+    order_notes,
+    route_notes,
+    second_estimate_notes,
+)
+from consensus_bench.simulation.profiles import profile_names
+
+
+def three_digits(ops: float) -> str:
+    """Format a rate to the resolution of a search, as in "21,400"."""
+    return f"{float(f'{ops:.3g}'):,.9g}"
+
+
+def short_count(count: float) -> str:
+    """Format a count to two digits, as in "14k"."""
+    count = float(f"{count:.2g}")
+    return f"{count / 1000:,g}k" if count >= 1000 else f"{count:g}"
+
+
+SEARCHED: Final = Measure(
+    key="max_throughput_ops", name="maximum", number=three_digits, unit="ops/s", better="higher", error=0.05, alike=0.05
+)
+UNDER_TARGET: Final = replace(SEARCHED, words={0: "target not met", math.inf: "unbounded"})
+ESTIMATED: Final = replace(SEARCHED, number=short_count, error=0.15, alike=0.13)
+"""For its error, see docs/throughput.md#accuracy. Values are alike unless one exceeds the other by that much."""
+PEAK: Final = replace(ESTIMATED, key="peak_ops", name="peak", noun="peak throughput", error=0.1, alike=0.1)
+PRAISE: Final = ("sustains the most", "sustain the most")
+
+OPTIONS: Final = {
+    "configured": ("as configured", "as configured"),
+    "unbatched": ("without batching", "without batching"),
+    "thrifty": ("unbatched, thrifty quorums", "with thrifty quorums and no batching"),
+    "batched": ("batching, but not by followers", "if followers do not batch"),
+    "forwarded": ("every replica batches", "if every replica batches"),
+    "tuned": ("every replica batches, thrifty quorums", "with thrifty quorums, if every replica batches"),
+    "best": ("with the best options", "with the best options"),
+}
+"""The label and the phrase of each set of options. All but the first and the last are variants of the search."""
+_VARIANTS_WITH_ROWS: Final = ("batched", "unbatched", "thrifty", "forwarded")
+"""The first is how most published benchmarks run."""
+
+
+def searched_topic(searches: Frame, manifest: Manifest, *, hot_share: float | None = None) -> Topic:
+    """Return the maxima that ``throughput`` found, or one combination of a study, with what limits each.
+
+    ``hot_share`` is the share of the operations that write the hottest key, if the workload is a trace.
+    """
+    found = maxima(searches, manifest.protocols)
+    stale = with_local_reads(manifest, manifest.protocols)
+    if "local_reads" in searches:  # a study may vary them
+        stale = [*searches.loc[searches["local_reads"] == 1, "protocol"]]
+
+    batched = [name for name, each in found.items() if each.batches]
+    rivals = [name for name in found if name not in batched]
+    if "batch_size" not in searches and "at_leader" in searches:  # a study stores no options, but its presets batch
+        batched = rivals
+    cells = _with_doubts(_estimates(found), manifest, stale, (), batching_alone(manifest, batched, rivals))
+
+    row = _row("configured", _own_options(found), SEARCHED, cells)
+    if manifest.scenario.slo:
+        row = _row("configured", ("within the target", "within the target"), UNDER_TARGET, cells)
+    row = replace(row, details=(*range_details(row), *limit_details(found, manifest, SEARCHED)))
+    notes = (
+        *limit_notes(found, manifest),
+        *route_notes(found, manifest),
+        *order_notes([row], searches, manifest, hot_share),
+        *fault_notes(found, manifest),
+    )
+    return Topic(metric="throughput", praise=PRAISE, rows=(row,), notes=notes)
+
+
+def estimated_topic(
+    searches: Frame, manifest: Manifest, early: Collection[str] = (), *, hot_share: float | None = None
+) -> Topic:
+    """Return a comparison's estimates with its own options, with the best ones, and with any that change the winner.
+
+    The best options decide, because a loser could be tuned too. If some protocol cannot batch, its own options do.
+    The ``early`` protocols respond before a write is durable.
+    """
+    by_options = option_rows(searches, manifest, early)
+    rows = [by_options["configured"]] if "configured" in by_options else []
+    if "best" in by_options:
+        rows += [*islice(_with_other_winners(by_options), 1), by_options["best"]]
+
+    position = 0 if _unable_to_batch(searches, manifest) else len(rows) - 1
+    deciding = rows[position]
+    found = maxima(_with_options(searches)[deciding.condition], manifest.protocols)
+    details = (*range_details(deciding), *limit_details(found, manifest, ESTIMATED, is_brief=True))
+    rows[position] = replace(deciding, details=details)
+
+    notes = (
+        *(FOLLOWERS_BATCH for row in rows if row.condition == "batched"),
+        *limit_notes(found, manifest),
+        *second_estimate_notes(maxima(searches, manifest.protocols), ESTIMATED),
+        *order_notes(rows, searches, manifest, hot_share),
+    )
+    is_level = verdict([deciding]).kind in ("tie", "uncertain")
+    depends = is_level and any(verdict([row]).winners for row in rows)
+    is_fitted = manifest.profile.name not in profile_names()  # only a profile of the user's own can be
+    return Topic(
+        metric="throughput",
+        heading="estimate" if is_fitted else "order of magnitude",
+        praise=PRAISE,
+        rows=tuple(rows),
+        deciding=(position,),
+        data={"kind": "depends on options"} if depends else {},
+        notes=notes,
+    )
+
+
+def option_rows(searches: Frame, manifest: Manifest, early: Collection[str] = ()) -> dict[str, Row]:
+    """Return a comparison's estimates by their ``OPTIONS``. Only "configured" is there if no others were tried."""
+    stale = with_local_reads(manifest, manifest.protocols)
+    is_untuned = "low_ops" not in searches or manifest.settings.get("method") == 1
+    rows = {}
+    for options, own in _with_options(searches).items():
+        found = maxima(own, manifest.protocols)
+        cells = _estimates(found)
+        if is_untuned:
+            cells = _doubted(cells, cells, "no other options were tried", high=math.inf)
+        if options == "best":
+            cells = _doubted(cells, _unable_to_batch(searches, manifest), "batching could not be tried", high=math.inf)
+
+        batched = [name for name, each in found.items() if each.batches]
+        alone = batching_alone(manifest, batched, [name for name in found if name not in batched])
+        if found:
+            cells = _with_doubts(cells, manifest, stale, early, alone)
+            row = _row(options, _words(options, found, manifest), ESTIMATED, cells)
+            rows[options] = replace(row, where={"options": options})
+    return rows
+
+
+def peak_topic(levels: Frame, manifest: Manifest, early: Collection[str] = ()) -> Topic:
+    """Return the highest throughput among the loads of ``--load-rates``. ``levels`` are the rows of ``load.csv``."""
+    cells = {}
+    for name, own in split_by(levels.dropna(subset="throughput_ops"), "protocol").items():
+        by_seed = {int(str(seed)): float(ops) for seed, ops in own.groupby("seed")["throughput_ops"].max().items()}
+        ops = max(by_seed.values())
+        cells[name] = Estimate(ops, min(by_seed.values()), ops, by_seed)
+        if not saturated(own).any():
+            cells[name] = replace(cells[name], is_least=True).doubted(NEVER_SATURATED, high=math.inf)
+
+    cells = {name: cells[name] for name in manifest.protocols if name in cells}
+    cells = _with_doubts(cells, manifest, with_local_reads(manifest, manifest.protocols), early)
+    row = _row("configured", ("of the given loads", ""), PEAK, cells)
+    return Topic(metric="throughput", heading="load sweep", praise=PRAISE, rows=(row,))
+
+
+def _row(options: str, words: tuple[str, str], measure: Measure, cells: Mapping[str, Estimate]) -> Row:
+    label, phrase = words
+    estimates = {name: (each,) for name, each in cells.items()}
+    return Row(condition=options, label=label, phrase=phrase, measures=(measure,), cells=estimates)
+
+
+def _estimates(found: Mapping[str, Maximum]) -> dict[str, Estimate]:
+    return {name: each.estimate for name, each in found.items()}
+
+
+# Doubts
+
+
+def _with_doubts(
+    cells: Mapping[str, Estimate],
+    manifest: Manifest,
+    stale: Collection[str],
+    early: Collection[str],
+    batch_alone: Collection[str] = (),
+) -> dict[str, Estimate]:
+    """Widen the ranges of protocols that do less than their rivals, or whose costs are modelled in another way."""
+    cells = _doubted(cells, early, "writes are answered before they are durable", low=0)
+    cells = _doubted(cells, batch_alone, "batching is on by default, unlike for a rival", low=0)
+    for why, unlike in (("reads may be stale", stale), ("real code runs, not a model", manifest.code.hosts)):
+        if not all(name in unlike for name in cells):
+            cells = _doubted(cells, unlike, why, low=0, high=math.inf)
+    return cells
+
+
+def _doubted(cells: Mapping[str, Estimate], names: Collection[str], why: str, **ends: float) -> dict[str, Estimate]:
+    return {name: each.doubted(why, **ends) if name in names else each for name, each in cells.items()}
+
+
+def _unable_to_batch(searches: Frame, manifest: Manifest) -> list[str]:
+    """Return the protocols that were never searched with batching, if a rival was without the user's asking.
+
+    To beat them by batching would say nothing about their design.
+    """
+    if "batch_size" not in searches:
+        return []
+    able = {*searches.loc[searches["batch_size"] > 1, "protocol"]}
+    given = [name for name, each in maxima(configured(searches), manifest.protocols).items() if each.batches]
+    return [name for name in searches["protocol"].unique() if name not in able] if able - {*given} else []
+
+
+# Options
+
+
+def _with_options(searches: Frame) -> dict[str, Frame]:
+    """Return the searches with each set of options. One without thrifty quorums stands in for one with them."""
+    own = configured(searches)
+    if len(own) == len(searches):
+        return {"configured": own}
+
+    variant = searches["variant"]
+    by_variant = {name: searches[variant == name] for name in _VARIANTS_WITH_ROWS}
+    has_thrifty = searches["protocol"].isin(by_variant["thrifty"]["protocol"])
+    by_variant["thrifty"] = searches[(variant == "thrifty") | ((variant == "unbatched") & ~has_thrifty)]
+    return {"configured": own, **by_variant, "best": searches}
+
+
+def _words(options: str, found: Mapping[str, Maximum], manifest: Manifest) -> tuple[str, str]:
+    """Name the scenario's options and the best ones by what they are, if that is the same for all protocols."""
+    if options == "configured":
+        return _own_options(found)
+    led = [each for name, each in found.items() if name not in manifest.leaderless]
+    do_followers_batch = bool(led) and all(each.variant in ("forwarded", "tuned") for each in led)
+    if options == "best" and do_followers_batch and all(each.batches for each in found.values()):
+        label, phrase = OPTIONS["forwarded"]
+        return f"at best: {label}", phrase
+    return OPTIONS[options]
+
+
+def _own_options(found: Mapping[str, Maximum]) -> tuple[str, str]:
+    return OPTIONS["unbatched" if {each.batch_size for each in found.values()} == {1} else "configured"]
+
+
+def _with_other_winners(rows: Mapping[str, Row]) -> Iterator[Row]:
+    """Yield the variants that somebody would choose, and whose winners the first and the last row do not show."""
+    best = rows["best"]
+    first = rows.get("configured", best)
+    known = {(), verdict([first]).winners, verdict([best]).winners}
+    for row in (rows[name] for name in _VARIANTS_WITH_ROWS if name in rows):
+        is_new = _differs(row, first) and _differs(row, best) and verdict([row]).winners not in known
+        if is_new and not _backfires(row, rows.get("unbatched", row)):
+            yield row
+
+
+def _differs(row: Row, other: Row) -> bool:
+    """Whether the options change a maximum. If not, noise alone would decide on which side of a margin each lies."""
+    return any(gap(*values) > ESTIMATED.least for values in _side_by_side(row, other))
+
+
+def _backfires(row: Row, unbatched: Row) -> bool:
+    """Whether the options lower some protocol's maximum. Nobody would run it that way."""
+    return any((1 + ESTIMATED.error) * ops < plain_ops for ops, plain_ops in _side_by_side(row, unbatched))
+
+
+def _side_by_side(row: Row, other: Row) -> Iterator[tuple[float, float]]:
+    return ((cell[0].value, other.cells[name][0].value) for name, cell in row.cells.items() if name in other.cells)

@@ -1,0 +1,119 @@
+"""The details of a maximum throughput: its bottleneck, and what an operation costs there. All were recorded."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, TypeAlias
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.experiments.throughput.causes import CPU, DISK, NETWORK
+from consensus_bench.experiments.throughput.search import BUSY, NO_LOAD
+from consensus_bench.report.common.places import Places
+from consensus_bench.report.model import Estimate, Facts, Measure, Row
+from consensus_bench.report.topics.maxima import Maximum
+
+_Maxima: TypeAlias = Mapping[str, Maximum]
+_KB: Final = 1024
+_COSTS: Final = {
+    "messages_per_op": ("messages per {operation} there", "", 1),
+    "bytes_per_op": ("{moved} per {operation} there", "KB", _KB),
+    "link_bytes_per_op": ("sent per {operation} on one link", "KB", _KB),
+    "bottleneck_mbps": ("its bandwidth", "Mbit/s", 1),
+    "bottleneck_link_mbps": ("bandwidth per link", "Mbit/s", 1),
+    "bottleneck_window_kb": ("TCP window", "KB", 1),
+    "link_rtt_ms": ("RTT of that link", "ms", 1),
+    "in_flight_limit": ("commands in flight, at most", "", 1),
+}
+"""For each field of ``Cost``: its label, its printed unit, and the size of that unit."""
+
+
+def range_details(row: Row) -> Iterator[Row]:
+    """Yield the ends of the wide ranges among the maxima in ``row``. A doubt is stated in words instead."""
+    [measure] = row.measures
+    wide = {name: each for name, (each,) in row.cells.items() if each.is_rough and not each.doubt}
+    if wide:
+        ends = tuple(replace(measure, key=f"{end}_ops", name=end, better="") for end in ("low", "high"))
+        cells = {name: (Estimate(each.low), Estimate(each.high)) for name, each in wide.items()}
+        yield Row(condition=row.condition, label="plausible range", measures=ends, cells=cells, between=" to ")
+
+
+def limit_details(found: _Maxima, manifest: Manifest, rate: Measure, *, is_brief: bool = False) -> list[Row | Facts]:
+    """Return the details that apply to any of the protocols. A load is printed like the ``rate``."""
+    city = Places(manifest).city
+    operation = "operation" if manifest.workload.reads else "write"
+    details: list[Row | Facts] = [
+        Facts("limited by", {name: _bottleneck(each) for name, each in found.items()}),
+        Facts("at", {name: "the leader" if each.cost.at_leader else city(each.site) for name, each in found.items()}),
+        *_cpu_times(found, operation, is_brief=is_brief),
+        *(row for row in _costs(found, operation) if not (is_brief and row.measures[0].key == "messages_per_op")),
+    ]
+    if not is_brief:
+        details += _other_loads(found, manifest, rate)
+    return [own for each in details if (own := _without_blanks(each)).cells]
+
+
+def _bottleneck(found: Maximum) -> str:
+    if found.resource == NETWORK and found.cost.fills_tcp_window:
+        return f"{NETWORK}, TCP window"
+    return "" if found.resource == NO_LOAD else found.resource
+
+
+def _cpu_times(found: _Maxima, operation: str, *, is_brief: bool) -> Iterator[Row]:
+    total = _measure("bottleneck_us_per_op", "µs")
+    row = _detail(found, f"CPU time per {operation} there", total, lambda each: each.cost.bottleneck_us_per_op)
+    parts: dict[str, tuple[str, Callable[[Maximum], float | None]]] = {
+        "message_us_per_op": ("for messages", lambda each: each.cost.message_us_per_op),
+        "other_us_per_op": ("for the rest", _other_us),
+    }
+    rows = (_detail(found, label, replace(total, key=key), value) for key, (label, value) in parts.items())
+    split = [replace(own, is_part=True) for each in rows if (own := _without_blanks(each)).cells]
+    yield row if is_brief else replace(row, details=tuple(split))
+    yield _detail(found, "CPU busy, although it limits", _measure("bottleneck_busy_share", "%", 0.01), _busy_share)
+
+
+def _other_us(found: Maximum) -> float | None:
+    total_us, message_us = found.cost.bottleneck_us_per_op, found.cost.message_us_per_op
+    return None if total_us is None or message_us is None else total_us - message_us
+
+
+def _busy_share(found: Maximum) -> float | None:
+    """Replicas that mostly execute commands stall each other, and so saturate before their CPU is full."""
+    share = found.estimate.value * (found.cost.bottleneck_us_per_op or 0) / 1e6
+    return share if found.resource == CPU and 0 < share < BUSY else None
+
+
+def _costs(found: _Maxima, operation: str) -> Iterator[Row]:
+    resources = {each.resource == DISK for each in found.values() if each.cost.bytes_per_op}
+    moved = " or ".join("stored" if is_disk else "sent" for is_disk in sorted(resources))
+    for key, (label, unit, size) in _COSTS.items():
+        cells = {name: (Estimate(getattr(each.cost, key) or math.nan),) for name, each in found.items()}
+        text = label.format(operation=operation, moved=moved)
+        yield Row(condition="", label=text, measures=(_measure(key, unit, size),), cells=cells)
+
+
+def _other_loads(found: _Maxima, manifest: Manifest, rate: Measure) -> Iterator[Row]:
+    load = replace(rate, better="", words={0: "no load"})
+    yield _detail(found, "all replicas keep up at", replace(load, key="keep_up_ops"), lambda each: each.keep_up_ops)
+    if manifest.scenario.slo:
+        unlimited = replace(load, key="saturation_ops")
+        yield _detail(found, "without the target", unlimited, lambda each: each.saturation_ops)
+
+
+def _measure(key: str, unit: str, size: float = 1) -> Measure:
+    return Measure(key=key, name="", number=lambda value: rounded(value / size), unit=unit)
+
+
+def _detail(found: _Maxima, label: str, measure: Measure, value: Callable[[Maximum], float | None]) -> Row:
+    values = {name: value(each) for name, each in found.items()}
+    cells = {name: (Estimate(each),) for name, each in values.items() if each is not None}
+    return Row(condition="", label=label, measures=(measure,), cells=cells)
+
+
+def _without_blanks(detail: Row | Facts) -> Row | Facts:
+    if isinstance(detail, Facts):
+        return replace(detail, cells={name: text for name, text in detail.cells.items() if text})
+    return replace(detail, cells={name: cell for name, cell in detail.cells.items() if not math.isnan(cell[0].value)})
