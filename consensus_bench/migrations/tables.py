@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.migrations.nested import setting_tables
 
 if TYPE_CHECKING:
-    from pandas import DataFrame
+    from pandas import DataFrame, Series
 
 _AT_OTHER_SITES: Final = {"downtime_ms": "other_sites_ms", "longest_wait_ms": "other_sites_wait_ms"}
 _LINK_FAULTS: Final = (
@@ -23,6 +24,41 @@ def migrate_faults(rows: DataFrame, manifest: Mapping[str, Any]) -> DataFrame:
     if manifest.get("definitions", {}).get("lossy_link") != "dropping":
         return rows
     return rows.replace({"kind": {"lossy-link": "dropping-link"}})
+
+
+def migrate_latencies(rows: DataFrame, shares: Mapping[str, float] | None = None) -> DataFrame:
+    """Make the plain latency columns, such as ``mean_ms``, the reported ones. Today's tables stay as they are.
+
+    Up to 0.17.0, they counted each operation once, and only the ``sites_`` columns weighted the sites and seeds. Where
+    those are missing, the mean over all sites follows from the sites' own rows and ``shares``.
+    """
+    weighted = {name.replace("sites_", ""): name for name in rows if "sites_" in name and name.endswith("_ms")}
+    pairs = {plain: name for plain, name in weighted.items() if plain in rows}
+    reported = rows.assign(**{plain: rows[name].astype(float).fillna(rows[plain]) for plain, name in pairs.items()})
+    if not {"site", "metric", "mean_ms"} <= {*rows}:
+        return reported
+
+    for mean in [name for name in ("mean_ms", "read_mean_ms", "write_mean_ms") if name in rows]:
+        stored = rows.reindex(columns=[mean.replace("mean", "sites_mean"), mean.replace("mean", "sites_p50")])
+        lacks_mean = rows["site"].eq("ALL") & stored.iloc[:, 0].isna() & rows[mean].notna()
+        if lacks_mean.any():  # a weighted median without a mean says that a site was not served
+            over_sites = _mean_over_sites(reported, mean, shares or {}).where(stored.iloc[:, 1].isna())
+            reported[mean] = reported[mean].mask(lacks_mean & rows[mean].ne(math.inf), over_sites)
+    return reported
+
+
+def _mean_over_sites(rows: DataFrame, column: str, shares: Mapping[str, float]) -> Series[float]:
+    """Return for each row the mean of its run's sites. There is none if a tenth of the users lack a value."""
+    columns = list(rows.columns)
+    run = [rows[key] for key in dict.fromkeys([*columns[: columns.index("protocol") + 1], "seed", "metric"])]
+    share = rows["site"].map(shares).astype(float).fillna(1.0).where(rows["site"].ne("ALL"), 0.0)
+    counted = share.where(rows[column].notna(), 0.0)
+
+    def total(values: Series[float]) -> Series[float]:
+        return values.groupby(run, dropna=False).transform("sum")
+
+    means = total(counted * rows[column].astype(float)) / total(counted)
+    return means.where(total(counted) > 0.9 * total(share)).where(total(share) > 0, rows[column])
 
 
 def migrate_study_results(rows: DataFrame, scenario: Mapping[str, Any]) -> DataFrame:

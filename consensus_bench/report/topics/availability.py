@@ -1,0 +1,140 @@
+"""The row on availability, with the outages and the counts that explain it."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.metrics.intervals import interval
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, OUTAGE_MS, has_sparse_requests
+from consensus_bench.report.estimates import exact
+from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row
+from consensus_bench.report.topics.latency_doubts import fairness_doubts
+from consensus_bench.report.topics.latency_runs import LatencyRuns
+
+AVAILABILITY: Final = "availability"
+_LUCKY_OUTAGE: Final = 1.25
+"""Random timeouts alone can make an outage this many times as long, or as short."""
+
+
+def _percent(share: float) -> str:
+    """Round down, so that only 1 gives 100."""
+    return "100" if share >= 1 else f"{math.floor(share * 1000) / 10:.1f}"
+
+
+def _seconds(ms: float) -> str:
+    return f"{round(ms / 1000, 3 if ms < 10 else 2):g}" if ms < 100 else rounded(ms / 1000)
+
+
+IN_TIME: Final = Measure(
+    key="in_time_share", name="availability", number=_percent, unit="%", better="higher", least=0, resolution=0.01,
+    alike=0, paired="t",
+)  # fmt: skip
+_GAP: Final = Measure(
+    key="outage_ms", name="longest gap", number=_seconds, unit="s", words={0: "none", math.inf: "does not recover"}
+)
+_COUNT: Final = Measure(key="count", name="count", number="{:,.0f}".format)
+
+
+def is_degraded(runs: LatencyRuns) -> bool:
+    """Whether the runs had faults, or slow or missing responses at any site."""
+    if runs.manifest.scenario.faults or "injected_faults" in runs.rows:
+        return True
+    return any(
+        runs.value(name, IN_TIME.key, site) < FULL_AVAILABILITY
+        or runs.most(name, "silence_ms", site) >= OUTAGE_MS
+        or runs.total(name, "unanswered", site) > 0
+        for name in runs.protocols
+        for site in runs.sites
+    )
+
+
+def availability_row(runs: LatencyRuns, site: str = ALL_SITES) -> Row:
+    """Return the share of the responses within 1 s or, in a closed loop, of the time with such responses."""
+    workload = runs.manifest.workload
+    label = "responses within 1 s" if workload.rate or workload.keys == "trace" else "time served within 1 s"
+    return Row(
+        condition=AVAILABILITY,
+        label=label,
+        measures=(IN_TIME,),
+        cells={name: (_availability(runs, name, site),) for name in runs.protocols},
+        site=site,
+        details=(*_outages(runs), *_counts(runs)) if site == ALL_SITES else (),
+    )
+
+
+def _availability(runs: LatencyRuns, protocol: str, site: str) -> Estimate:
+    share = runs.value(protocol, IN_TIME.key, site)
+    by_seed = runs.by_seed(protocol, IN_TIME.key, site)
+    if math.isnan(share):
+        return Estimate(share)
+
+    luck = max(runs.luck(protocol), _LUCKY_OUTAGE)
+    if len(by_seed) > 1:
+        _, low, high = interval([*by_seed.values()])
+    elif math.isinf(luck):
+        low, high = 0.0, 1.0
+    else:
+        low, high = 1 - (1 - share) * luck, 1 - (1 - share) / luck
+    found = Estimate(share, min(share, max(low, 0.0)), max(share, min(high, 1.0)), by_seed)
+
+    for doubt in fairness_doubts(runs, protocol):  # what could raise a latency could lower the availability
+        ends = {"low": 0.0 if doubt.high == math.inf else math.inf, "high": 1.0 if doubt.low == 0 else -math.inf}
+        found = found.doubted(doubt.why, **ends)
+    if runs.value(protocol, "p50_ms", site) == math.inf:
+        found = found.doubted("the latency grows with the run", low=0.0)
+    return found
+
+
+def _outages(runs: LatencyRuns) -> Iterator[Row]:
+    """Gaps would not show an outage of some groups. With sparse requests, a gap in all responses may be a pause."""
+    if "longest_wait_ms" in runs.rows:
+        waits_ms = {name: runs.most(name, "longest_wait_ms") for name in runs.protocols}
+        yield _gap_row(runs, "longest_wait_ms", "longest wait", waits_ms)
+        return
+
+    if not has_sparse_requests(runs.manifest.workload, runs.rows[runs.rows["site"] != ALL_SITES]):
+        gaps_ms = {name: longest_gap_ms(runs, name) for name in runs.protocols}
+        yield _gap_row(runs, "outage_ms", "longest gap, all sites", gaps_ms)
+    worst_ms = {name: worst_site_gap_ms(runs, name) for name in runs.protocols}
+    yield _gap_row(runs, "site_outage_ms", "longest gap at one site", worst_ms)
+
+
+def longest_gap_ms(runs: LatencyRuns, protocol: str, site: str = ALL_SITES) -> float:
+    """Return the longest gap in responses of any run."""
+    outage_ms = runs.most(protocol, "outage_ms", site)
+    return runs.most(protocol, "silence_ms", site) if math.isnan(outage_ms) else outage_ms
+
+
+def worst_site_gap_ms(runs: LatencyRuns, protocol: str) -> float:
+    """Return the longest gap in the responses to any one site."""
+    gaps_ms = (longest_gap_ms(runs, protocol, site) for site in runs.sites)
+    return max((ms for ms in gaps_ms if not math.isnan(ms)), default=math.nan)
+
+
+def _gap_row(runs: LatencyRuns, key: str, label: str, longest_ms: Mapping[str, float]) -> Row:
+    """If an operation never got a response, the time is only a lower bound."""
+    cells = {}
+    for name, ms in longest_ms.items():
+        is_open = runs.total(name, "unanswered") > 0
+        cells[name] = (Estimate(ms, is_least=is_open),)
+    return Row(condition=AVAILABILITY, label=label, measures=(replace(_GAP, key=key),), cells=cells)
+
+
+def _counts(runs: LatencyRuns) -> Iterator[Row]:
+    """Yield the counts that are not zero under every protocol."""
+    has_several_seeds = any(runs.seeds(name) > 1 for name in runs.protocols)
+    rows = (
+        ("unanswered", "without a response", runs.total),
+        ("given_up", "abandoned operations", runs.total),
+        ("leader_changes", "most leader changes" if has_several_seeds else "leader changes", runs.most),
+    )
+    for key, label, over_seeds in rows:
+        counts = {name: over_seeds(name, key) for name in runs.protocols}
+        if any(count > 0 for count in counts.values()):
+            cells = {name: (exact(count),) for name, count in counts.items() if not math.isnan(count)}
+            yield Row(condition=AVAILABILITY, label=label, measures=(replace(_COUNT, key=key),), cells=cells)

@@ -1,0 +1,129 @@
+"""The rows on the latency of one scenario's runs, for a comparison and for each combination of a study."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.metrics.by_kind import prefixed
+from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.estimates import NOT_MEASURED
+from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
+from consensus_bench.report.topics.availability import availability_row, is_degraded
+from consensus_bench.report.topics.latency_doubts import latency_doubts, widened
+from consensus_bench.report.topics.latency_runs import LatencyRuns
+
+OWN: Final = "execute"
+"""The condition of the scenario's own workload. As in ``scores``, it has the files' name for the response time."""
+COMMIT: Final = "commit"
+MIN_SAMPLES: Final = {"p90_ms": 100, "p99_ms": 1_000, "p999_ms": 10_000}
+"""With fewer samples, fewer than ten operations lie above a percentile."""
+
+MEAN: Final = Measure(key="mean_ms", name="mean", number=rounded, unit="ms", better="lower", alike=0.05, paired="t")
+P99: Final = replace(MEAN, key="p99_ms", name="p99", alike=0.1)
+MEDIAN: Final = replace(MEAN, key="p50_ms", name="median", better="")
+_STALENESS: Final = replace(P99, key="staleness_p99_ms", better="", words={0: "none", math.inf: "unbounded"})
+
+
+def latency_topic(runs: LatencyRuns) -> Topic:
+    """Return the latency of the scenario's workload, of its reads and writes, and any loss of availability.
+
+    The first row decides together with the availability, because latency alone would favour a protocol that rarely
+    responds.
+    """
+    own = latency_row(runs)
+    rows = [replace(own, details=(*_commit_only(runs), *_staleness(runs)))]
+    rows += [latency_row(runs, kind) for kind in runs.kinds]
+    by_site = [latency_row(runs, kind, site) for kind in ("", *runs.kinds) for site in runs.sites]
+    deciding = [0]
+
+    availability = availability_row(runs)
+    if is_degraded(runs) or any(runs.most(name, "leader_changes") > 0 for name in runs.protocols):
+        deciding.append(len(rows))
+        rows.append(availability)
+        by_site += [availability_row(runs, site) for site in runs.sites]
+    return Topic(
+        metric="latency",
+        praise=("is fastest", "are fastest"),
+        rows=tuple(rows),
+        deciding=tuple(deciding),
+        listed=tuple(range(1, 1 + len(runs.kinds))),
+        by_site=tuple(by_site),
+    )
+
+
+def latency_row(runs: LatencyRuns, kind: str = "", site: str = ALL_SITES) -> Row:
+    """Return the mean and the p99 of the response time, for all operations or for one ``kind``."""
+    label = f"only the {kind}s" if kind else workload_label(runs.manifest)
+    return Row(
+        condition=kind or OWN,
+        label=label,
+        phrase=f"for {kind}s" if kind else f"{'for' if label in ('reads', 'writes') else 'with'} {label}",
+        measures=(MEAN, P99),
+        cells={name: _mean_and_p99(runs, name, kind, site, "execute") for name in runs.protocols},
+        site=site,
+        where={"workload": kind or OWN},
+    )
+
+
+def commit_row(runs: LatencyRuns, site: str = ALL_SITES) -> Row:
+    """Return the commit latency. It is not ranked, because no client sees it. A read need not be committed."""
+    kind = "write" if runs.kinds else ""
+    cells = {name: _mean_and_p99(runs, name, kind, site, "commit") for name in runs.protocols}
+    if runs.manifest.workload.reads == 1:
+        cells = dict.fromkeys(cells, (NOT_MEASURED, NOT_MEASURED))
+    measures = (replace(MEAN, better=""), replace(P99, better=""))
+    return Row(condition=COMMIT, label="commit only", measures=measures, cells=cells, site=site)
+
+
+def median_row(runs: LatencyRuns) -> Row:
+    """Return the median response time, which an outage hardly moves."""
+    cells = {name: (runs.estimate(name, MEDIAN.key),) for name in runs.protocols}
+    return Row(condition=OWN, label="median", measures=(MEDIAN,), cells=cells)
+
+
+def workload_label(manifest: Manifest) -> str:
+    """Name the workload by what matters most to its latency, as in "2 % on the hot key"."""
+    workload = manifest.workload
+    if workload.keys == "conflict" and not workload.reads:
+        return f"{workload.conflict:g} % on the hot key"
+    return {0.0: "writes", 1.0: "reads"}.get(workload.reads) or f"{100 * workload.reads:.3g} % reads"
+
+
+def marked_tail(tail: Estimate, operations: float) -> Estimate:
+    """Mark a p99 that rests on few ``operations``, or on which the seeds disagree."""
+    is_rough = operations < MIN_SAMPLES[P99.key] or tail.is_rough
+    return replace(tail, is_rough=is_rough and 0 < tail.value < math.inf)
+
+
+def _mean_and_p99(runs: LatencyRuns, protocol: str, kind: str, site: str, metric: str) -> tuple[Estimate, Estimate]:
+    doubts = latency_doubts(runs, protocol, kind, site)
+    mean, tail = (runs.estimate(protocol, each.key, kind=kind, site=site, metric=metric) for each in (MEAN, P99))
+    tail = marked_tail(tail, runs.total(protocol, prefixed(kind, "count"), site))
+    return widened(mean, doubts), widened(tail, doubts)
+
+
+def _commit_only(runs: LatencyRuns) -> Iterator[Row]:
+    """Yield the commit latency of a workload of writes, if it differs from the response time as printed."""
+    if runs.manifest.workload.reads:
+        return
+    pairs = (
+        (runs.value(name, each.key), runs.value(name, each.key, metric="commit"))
+        for name in runs.protocols
+        for each in (MEAN, P99)
+    )
+    if any(math.isfinite(one + other) and rounded(one) != rounded(other) for one, other in pairs):
+        yield commit_row(runs)
+
+
+def _staleness(runs: LatencyRuns) -> Iterator[Row]:
+    if not runs.stale:
+        return
+    cells = dict.fromkeys(runs.protocols, (Estimate(0.0, 0.0, 0.0),))
+    for name in runs.stale:
+        cells[name] = (marked_tail(runs.estimate(name, _STALENESS.key), runs.total(name, "staleness_count")),)
+    yield Row(condition=OWN, label="staleness of reads, p99", measures=(_STALENESS,), cells=cells)

@@ -1,0 +1,147 @@
+"""The warnings and conditions that go with the rows on latency. Each is a test and a fixed text."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from consensus_bench.contract.text import joined
+from consensus_bench.experiments.config.run_list import two_digits
+from consensus_bench.experiments.metrics.backlog import TOLERANCE
+from consensus_bench.experiments.metrics.latency import HANDFUL, rounded
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.notes import Note, as_notes, condition, open_question
+from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
+from consensus_bench.report.common.outcomes.verdicts import has_steady_rate
+from consensus_bench.report.model import Row
+from consensus_bench.report.ranking import verdict
+from consensus_bench.report.topics.latency_doubts import (
+    LEAST_OPERATIONS,
+    is_partly_growing,
+    overloads_itself,
+    waits_for_timeout,
+)
+from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
+
+_ONE_SEED: Final = Note("The latency verdict rests on one seed, too few to rank the tail.")
+_ONE_DRAW: Final = Note("Chance picks the faults or the leader, so one seed cannot rank the latency.", "raise --runs.")
+_ONE_ELECTION: Final = Note("One seed ranks neither the tail nor protocols that both change leaders.", "raise --runs.")
+
+
+def latency_notes(runs: LatencyRuns, deciding: Sequence[Row]) -> list[Note]:
+    """Return the notes on ``runs``, whose verdict rests on the ``deciding`` rows."""
+    notes = [*_without_mean(runs), *_overloads(runs), *_waits(runs), *_too_little_data(runs, deciding)]
+    if runs.spared:
+        verb, pronoun = ("is", "it") if len(runs.spared) == 1 else ("are", "them")
+        notes.append(Note(f"{_names(runs.spared)} {verb} not ranked first: a fault missed {pronoun}."))
+    return as_notes(notes, metric="latency")
+
+
+def operations_flag(manifest: Manifest) -> str:
+    """Return the flag that adds operations. A longer run would dilute a fault, and a trace has a fixed end."""
+    has_faults = any(key.startswith("fault") for key in manifest.scenario.vary) or manifest.settings.get("faults")
+    return "--runs" if has_faults or manifest.workload.keys == "trace" else "--duration"
+
+
+def not_keeping_up(runs: LatencyRuns) -> dict[str, float]:
+    """Return the throughput of each protocol whose latency grows under a steady rate."""
+    if not has_steady_rate(runs.manifest):
+        return {}
+    growing = [name for name in runs.protocols if runs.value(name, "mean_ms") == math.inf]
+    return {name: runs.value(name, "throughput_ops") for name in growing if name not in runs.too_short}
+
+
+def _names(protocols: Sequence[str]) -> str:
+    return joined(map(display_name, protocols))
+
+
+def _without_mean(runs: LatencyRuns) -> Iterator[Note]:
+    """Say why protocols have no finite mean, in one sentence per cause."""
+    explained = not_keeping_up(runs)
+    by_cause: dict[str, list[str]] = {}
+    for name in runs.manifest.protocols or runs.protocols:
+        mean_ms = runs.value(name, "mean_ms")
+        if name not in runs.protocols:
+            cause = "no run finished and passed its checks"
+        elif math.isnan(mean_ms):
+            cause = "a site has no measured operation"
+        elif math.isinf(mean_ms) and name not in explained and runs.most(name, "outage_ms") != math.inf:
+            cause = TOO_SHORT if name in runs.too_short else "latency grows with the run length"
+        else:
+            continue
+        by_cause.setdefault(cause, []).append(name)
+
+    for cause, names in by_cause.items():
+        yield Note(
+            f"No mean latency for {_names(names)}: {cause}.", "increase --duration." if cause == TOO_SHORT else ""
+        )
+
+
+def _overloads(runs: LatencyRuns) -> Iterator[Note]:
+    if served_ops := not_keeping_up(runs):
+        yield _lower_rate(runs, served_ops)
+
+    if overloaded := [name for name in runs.protocols if overloads_itself(runs, name)]:
+        loads = (runs.value(name, "throughput_ops") for name in runs.protocols)
+        least_ops = min((ops for ops in loads if ops > 0), default=0)
+        fact = f"The closed loop overloads {_names(overloaded)}, and gives each protocol another load."
+        yield Note(fact, f"for equal loads, use --rate {float(f'{least_ops:.3g}'):.9g}." if least_ops else "")
+
+    partly = [name for name in runs.protocols if is_partly_growing(runs, name) and not runs.total(name, "unanswered")]
+    if partly:
+        yield Note(f"Under {_names(partly)}, some latencies grow with the run length, and so does the mean.")
+
+
+def _lower_rate(runs: LatencyRuns, served_ops: dict[str, float]) -> Note:
+    """Suggest a rate that is well below what each has served. A handful of operations gives no throughput."""
+    rate = runs.manifest.workload.rate
+    names = [*served_ops]
+    fact = f"{_names(names)} {'does' if len(names) == 1 else 'do'} not keep up with {rate:,g} ops/s"
+    is_measured = all(
+        runs.total(name, "count") + runs.total(name, "unanswered") > HANDFUL * runs.seeds(name) for name in names
+    )
+    if is_measured and max(served_ops.values()) < (1 - TOLERANCE) * rate:
+        fact += f", but {'serves' if len(names) == 1 else 'serve'} {joined(map(rounded, served_ops.values()))}"
+    least_ops = min(served_ops.values())
+    return Note(f"{fact}.", f"try --rate {two_digits(least_ops / 2):.9g}." if least_ops > 0 else "")
+
+
+def _waits(runs: LatencyRuns) -> Iterator[Note]:
+    if any(waits_for_timeout(runs, name) for name in runs.protocols):
+        yield timeout_note(runs.manifest)
+
+
+def timeout_note(manifest: Manifest) -> Note:
+    """Name the setting that causes the longest waits."""
+    return condition(f"Some requests wait for the client timeout of {manifest.scenario.client_timeout_ms / 1000:g} s.")
+
+
+def _too_little_data(runs: LatencyRuns, deciding: Sequence[Row]) -> Iterator[Note]:
+    if len(runs.protocols) < 2:
+        return
+    bounded = [name for name in runs.protocols if math.isfinite(runs.value(name, "mean_ms"))]
+    if any(runs.total(name, "count") < LEAST_OPERATIONS for name in bounded):
+        yield open_question("operations", "rank the latency", operations_flag(runs.manifest))
+    elif bounded and min(map(runs.seeds, runs.protocols)) == 1:
+        yield _one_seed(runs)
+    else:
+        yield from seed_questions(deciding)
+
+
+def _one_seed(runs: LatencyRuns) -> Note:
+    if any(is_drawn(runs.manifest, name) for name in runs.protocols):
+        return _ONE_DRAW
+    reelected = [name for name in runs.protocols if runs.most(name, "leader_changes") > 0]
+    return _ONE_ELECTION if len(reelected) > 1 else _ONE_SEED
+
+
+def seed_questions(rows: Sequence[Row], where: str = "") -> Iterator[Note]:
+    """Say if more seeds may decide: the verdict on ``rows`` is unclear, or one side of a trade-off is."""
+    found = verdict(rows)
+    duels = [duel for (one, other), duel in found.duels.items() if one in found.front and other in found.front]
+    if found.kind == "uncertain":
+        yield open_question("seeds", f"rank the latency {where}".strip())
+    elif found.kind == "trade-off" and any(duel.kind == "trade-off" and not duel.leads for duel in duels):
+        yield open_question("seeds", f"confirm the trade-off {where}".strip())

@@ -1,0 +1,199 @@
+"""The runs of one scenario that measured latency, and the estimates that their seeds give."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterable, Mapping
+from functools import cached_property
+from statistics import fmean
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.metrics.by_kind import prefixed
+from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
+from consensus_bench.experiments.metrics.treatment import missed
+from consensus_bench.experiments.metrics.weighted import mean_of_sites
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.outcomes.caveats import too_short, with_local_reads
+from consensus_bench.report.common.outcomes.verdicts import beyond_chance, is_left_to_chance
+from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
+from consensus_bench.report.frames import Frame, records
+from consensus_bench.report.model import ALL_SITES, Estimate
+
+_POOLED: Final = "ALL"
+_STEADY_FACTOR: Final = 1.05
+_ELECTED_FACTOR: Final = 2.0
+"""How far another seed can move a mean: without an election, and if chance picks a new leader's site."""
+_BELOW_BEST_SEED: Final = 0.75
+"""A mean is at least this share of its best seed. Student's interval misses that if one seed is far worse."""
+
+
+class LatencyRuns:
+    """The rows of ``summary.csv``, or those of one combination of a study, with the manifest of their runs.
+
+    Rows that pool the seeds are used if there are any. A study's further columns are optional: ``leader_changes``,
+    ``injected_faults``, ``below_lower_bound``, ``falls_behind`` and ``outage_ms``.
+    """
+
+    def __init__(self, rows: Frame, manifest: Manifest) -> None:
+        self.rows = rows
+        self.manifest = manifest
+        self._records: dict[tuple[str, str, str], dict[str, dict[str, Any]]] = {}
+        for row in records(rows):
+            by_seed = self._records.setdefault((row["protocol"], row["site"], row["metric"]), {})
+            by_seed[str(row["seed"])] = row
+
+        measured = dict.fromkeys(protocol for protocol, _, _ in self._records)
+        self.protocols = [name for name in manifest.protocols or measured if name in measured]
+        self.sites = [*dict.fromkeys(site for _, site, _ in self._records if site != ALL_SITES)]
+
+    def by_seed(self, protocol: str, column: str, site: str = ALL_SITES, metric: str = "execute") -> dict[int, float]:
+        """Return the values that the single runs have in ``column``."""
+        seeds = self._records.get((protocol, site, metric), {})
+        values = {int(seed): self._cell(protocol, column, site, metric, seed) for seed in seeds if seed != _POOLED}
+        return {seed: value for seed, value in values.items() if not math.isnan(value)}
+
+    def value(
+        self,
+        protocol: str,
+        column: str,
+        site: str = ALL_SITES,
+        metric: str = "execute",
+        combine: Callable[[Iterable[float]], float] = fmean,
+    ) -> float:
+        """Return the value over all seeds, or NaN. Without a pooled row, ``combine`` gives it."""
+        if _POOLED in self._records.get((protocol, site, metric), ()):
+            return self._cell(protocol, column, site, metric, _POOLED)
+        values = self.by_seed(protocol, column, site, metric).values()
+        return combine(values) if values else math.nan
+
+    def total(self, protocol: str, column: str, site: str = ALL_SITES) -> float:
+        """Return a count over all seeds, or NaN."""
+        return self.value(protocol, column, site, combine=sum)
+
+    def most(self, protocol: str, column: str, site: str = ALL_SITES) -> float:
+        """Return the highest value of any seed, or NaN."""
+        return self.value(protocol, column, site, combine=max)
+
+    def _cell(self, protocol: str, column: str, site: str, metric: str, seed: str) -> float:
+        row = self._records.get((protocol, site, metric), {}).get(seed, {})
+        stored = _number(row.get(column))
+        if site == ALL_SITES and column == "in_time_share" and self._has_unweighted_availability:
+            return self._over_sites(protocol, column, seed, stored)
+        return stored
+
+    @cached_property
+    def _has_unweighted_availability(self) -> bool:
+        """The stored value counts all clients alike, which is wrong if they send alike but have unequal shares."""
+        manifest = self.manifest
+        is_uneven = len({*(manifest.shares or {}).values()}) > 1
+        return is_uneven and not manifest.divides_rate and manifest.workload.keys != "trace"
+
+    def _over_sites(self, protocol: str, column: str, seed: str, stored: float) -> float:
+        shares = self.manifest.shares or {}
+        values = {site: self._cell(protocol, column, site, "execute", seed) for site in self.sites}
+        known = {site: value for site, value in values.items() if not math.isnan(value)}
+        weights = [shares.get(site, 1.0) for site in known]
+        return mean_of_sites([*known.values()], weights, if_missing="no mean") if known else stored
+
+    def estimate(
+        self, protocol: str, statistic: str, *, kind: str = "", site: str = ALL_SITES, metric: str = "execute"
+    ) -> Estimate:
+        """Return a ``statistic``, such as "mean_ms", of all operations or of one ``kind``, without any doubts."""
+        column = prefixed(kind, statistic)
+        value = self.value(protocol, column, site, metric)
+        by_seed = self.by_seed(protocol, column, site, metric)
+        return latency_estimate(value, by_seed, self.luck(protocol), is_tail=statistic not in ("mean_ms", "p50_ms"))
+
+    def luck(self, protocol: str) -> float:
+        """Return the factor by which another seed can move a mean. It is infinite if each draws its own faults."""
+        if is_drawn(self.manifest, protocol):
+            return math.inf
+        return _ELECTED_FACTOR if self.most(protocol, "leader_changes") > 0 else _STEADY_FACTOR
+
+    def seeds(self, protocol: str) -> int:
+        """Count the runs of ``protocol``."""
+        return len(self._records.get((protocol, ALL_SITES, "execute"), {}).keys() - {_POOLED})
+
+    @cached_property
+    def spared(self) -> list[str]:
+        """The protocols that a fault missed, although it hit another one with the same seed."""
+        by_seed: dict[str, dict[str, list[str]]] = {}
+        for protocol in self.protocols:
+            for seed, row in self._records.get((protocol, ALL_SITES, "execute"), {}).items():
+                faults = row.get("injected_faults")
+                by_seed.setdefault(seed, {})[protocol] = (
+                    faults.split("; ") if faults and isinstance(faults, str) else []
+                )
+        found = set[str]().union(*(missed(injected, are_listed=False) for injected in by_seed.values()))
+        return [name for name in self.protocols if name in found]
+
+    @cached_property
+    def too_fast(self) -> list[str]:
+        """The protocols whose writes beat their lower bound in at least half of the runs."""
+        return [name for name in self.protocols if self.value(name, BELOW_BOUND_COLUMN) >= 0.5]
+
+    @cached_property
+    def too_short(self) -> list[str]:
+        """The protocols whose mean is infinite only because the runs ended too early."""
+        rows = self.rows
+        if "stuck_share" not in rows:
+            return []
+        is_single = rows["seed"].astype(str).ne(_POOLED) & rows["site"].ne(ALL_SITES)
+        unbounded = rows[is_single & rows["mean_ms"].eq(math.inf)]
+        if not len(unbounded):
+            return []
+        scenario = self.manifest.scenario
+        measured_s = unbounded.get("duration", scenario.duration) - unbounded.get("warmup", scenario.warmup)
+        is_short = too_short(unbounded, measured_s).groupby(unbounded["protocol"]).all()
+        return [name for name in self.protocols if is_short.get(name, False)]
+
+    @cached_property
+    def stale(self) -> list[str]:
+        """The protocols that served reads from local state."""
+        by_option = with_local_reads(self.manifest, self.protocols)
+        return [name for name in self.protocols if name in by_option or self.total(name, "staleness_count") > 0]
+
+    @cached_property
+    def lagging(self) -> list[str]:
+        """The leaderless protocols under which the replica at a client site falls behind without a fault."""
+        if "injected_faults" in self.rows:
+            return []
+        leaderless = [name for name in self.protocols if name in self.manifest.leaderless]
+        return [name for name in leaderless if any(self.most(name, "falls_behind", site) > 0 for site in self.sites)]
+
+    @cached_property
+    def kinds(self) -> tuple[str, ...]:
+        """Are "read" and "write" if the workload has both, and otherwise none."""
+        kinds = ("read", "write")
+        has_both = all(any(self.total(name, f"{kind}_count") > 0 for name in self.protocols) for kind in kinds)
+        return kinds if has_both else ()
+
+
+def is_drawn(manifest: Manifest, protocol: str) -> bool:
+    """Whether each seed draws the faults or the leader of ``protocol``."""
+    return is_left_to_chance(manifest, [protocol]) and protocol not in beyond_chance(manifest)
+
+
+def latency_estimate(value: float, by_seed: Mapping[int, float], luck: float, *, is_tail: bool) -> Estimate:
+    """Give a latency the confidence interval of its seeds. A single seed bounds no tail, and a mean by ``luck``."""
+    if math.isnan(value):
+        return NOT_MEASURED
+    if math.isinf(value):
+        return Estimate(value, value, value, by_seed)
+
+    found = of_seeds(by_seed, value, is_steady=False, is_tail=is_tail)
+    if is_tail or not by_seed or (len(by_seed) == 1 and math.isinf(luck)):
+        return replace(found, low=max(found.low, 0.0))
+    if len(by_seed) == 1:
+        return replace(found, low=value / luck, high=value * luck)
+    return replace(found, low=min(value, max(found.low, _BELOW_BEST_SEED * min(by_seed.values()))))
+
+
+def _number(cell: Any) -> float:
+    """Convert a cell of any numeric type. An empty one gives NaN."""
+    try:
+        return float(cell)
+    except TypeError:
+        return math.nan
