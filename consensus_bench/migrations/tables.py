@@ -61,6 +61,13 @@ def _mean_over_sites(rows: DataFrame, column: str, shares: Mapping[str, float]) 
     return means.where(total(counted) > 0.9 * total(share)).where(total(share) > 0, rows[column])
 
 
+def migrate_capacity(rows: DataFrame) -> DataFrame:
+    """Convert ``capacity.csv``. Before it marked the search with the scenario's options, only "batched" had others."""
+    if "as_configured" in rows or "variant" not in rows:
+        return rows
+    return rows.assign(as_configured=rows["variant"].ne("batched").astype(int))
+
+
 def migrate_study_results(rows: DataFrame, scenario: Mapping[str, Any]) -> DataFrame:
     """Derive the times at the surviving sites of a failover study up to 0.7.0, if they are known for every trial.
 
