@@ -15,10 +15,10 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import Run, two_digits
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.config.throughput import make_throughput
 from consensus_bench.experiments.runs.measure import Result, measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.run import searches
-from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
 from consensus_bench.report.winners.decision import ESTIMATE_ERROR

@@ -19,7 +19,7 @@ from consensus_bench.cli.options import (
 )
 from consensus_bench.cli.running import report_result, resumable
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.config.failover import Failover
 
 if TYPE_CHECKING:
     from consensus_bench.api.scenarios import Source

@@ -11,7 +11,7 @@ from consensus_bench.cli.options import Command, details_option, flags_of, given
 from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.experiments.config.study import StudyOptions
 
 
 @click.command("run", cls=Command)

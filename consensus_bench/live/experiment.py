@@ -16,12 +16,12 @@ from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison.scorecard import write_scorecard
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.failover import KIND, Failover
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run, plan
 from consensus_bench.experiments.config.scenario import scenario_toml
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.failover.run import run_failover, run_trials
-from consensus_bench.experiments.failover.scenario import KIND, Failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, cost, trials
 from consensus_bench.experiments.metrics.intervals import more_seeds
 from consensus_bench.experiments.runs.checkpoints import Checkpoints, write_atomically

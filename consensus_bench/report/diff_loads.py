@@ -10,7 +10,7 @@ from consensus_bench.experiments.config.toml import load_toml
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
-from consensus_bench.experiments.study.shared_setup import own_manifests
+from consensus_bench.folder.study import own_manifests
 
 
 def other_chosen_load(before: Path, after: Path) -> str:

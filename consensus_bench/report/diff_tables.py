@@ -9,17 +9,6 @@ from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, WAITS
-from consensus_bench.experiments.comparison.limits import (
-    BY_PROTOCOL,
-    BY_SITE,
-    DOWNTIMES,
-    MAXIMA,
-    SCORECARD_LATENCIES,
-    UNDER_WORKLOAD,
-)
-from consensus_bench.experiments.elections import tables as elections
-from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
 from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Metric
 from consensus_bench.experiments.metrics.weighted import mean_by_share
@@ -27,8 +16,18 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.saved_settings import setups_in
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.study.store import read_results
-from consensus_bench.experiments.throughput import tables as throughput
+from consensus_bench.folder import elections, failover, throughput
+from consensus_bench.folder.comparison import (
+    BY_PROTOCOL,
+    BY_SITE,
+    DOWNTIMES,
+    MAXIMA,
+    RECOVERIES,
+    SCORECARD_LATENCIES,
+    UNDER_WORKLOAD,
+    WAITS,
+)
+from consensus_bench.folder.study import read_results
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by

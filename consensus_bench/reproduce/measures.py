@@ -14,16 +14,16 @@ from consensus_bench.contract import PropertyViolated
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.elections import run as elections
-from consensus_bench.experiments.elections import tables as election_tables
 from consensus_bench.experiments.elections.resolve import Prepared
-from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, run_trial, trials
 from consensus_bench.experiments.metrics import latency
 from consensus_bench.experiments.metrics.availability import response_gaps
+from consensus_bench.experiments.metrics.downtime import downtime_of
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column
 from consensus_bench.experiments.metrics.weighted import WEIGHTED, weighted_over_runs
 from consensus_bench.experiments.runs.measure import Result, measure, window_of
 from consensus_bench.experiments.runs.runner import Stopped
+from consensus_bench.folder import elections as election_tables
 from consensus_bench.reproduce.cases import Task
 from consensus_bench.simulation.operations import KIND_CODES
 

@@ -21,10 +21,10 @@ from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.fields import as_text
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario, scenario_toml
+from consensus_bench.experiments.config.study import SETTINGS, StudyOptions
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.failover import run as failover
 from consensus_bench.experiments.study import run as study
-from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput import run as throughput
 from consensus_bench.inputs.notices import kept_warnings

@@ -6,10 +6,10 @@ import pytest
 
 from consensus_bench.api.kinds import experiment
 from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.experiments.config.elections import Elections
+from consensus_bench.experiments.config.failover import Failover
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.elections.settings import Elections
-from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.throughput.settings import Throughput
+from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.inputs.notices import kept_warnings
 from consensus_bench.live.scenario import prepare_live
 

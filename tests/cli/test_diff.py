@@ -22,18 +22,19 @@ from consensus_bench.api.kinds import experiment
 from consensus_bench.api.running import with_limits
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.leader_crash import SURVIVING_WAIT, WAITS
-from consensus_bench.experiments.comparison.limits import (
+from consensus_bench.experiments.metrics.by_kind import split_kind
+from consensus_bench.experiments.runs.limits import parse_limits
+from consensus_bench.experiments.runs.manifest import RunOutcome
+from consensus_bench.folder.comparison import (
     BY_PROTOCOL,
     BY_SITE,
     FAILOVER_TAIL,
     SCORECARD_LATENCIES,
     SURVIVING_TAIL,
+    SURVIVING_WAIT,
+    WAITS,
 )
-from consensus_bench.experiments.elections.tables import write_elections
-from consensus_bench.experiments.metrics.by_kind import split_kind
-from consensus_bench.experiments.runs.limits import parse_limits
-from consensus_bench.experiments.runs.manifest import RunOutcome
+from consensus_bench.folder.elections import write_elections
 from consensus_bench.report.diff_tables import defined_differently
 
 REFERENCE: Final = Path(__file__).resolve().parents[2] / "results"

@@ -18,7 +18,7 @@ from consensus_bench.experiments.config.scenario import load_scenario, read_toml
 from consensus_bench.experiments.runs.other_releases import this_release
 from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.study.store import how_to_finish
+from consensus_bench.folder.study import how_to_finish
 from consensus_bench.inputs.workloads.sources import trace_of
 from consensus_bench.report.study.sections import next_command
 

@@ -6,13 +6,13 @@ import pytest
 from released import unpack
 
 from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.experiments.config.elections import Elections
+from consensus_bench.experiments.config.failover import Failover
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.study import StudyOptions
+from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.experiments.elections.resolve import prepare, scenario_text
-from consensus_bench.experiments.elections.settings import Elections
-from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import identity_of
-from consensus_bench.experiments.throughput.settings import Throughput
 from consensus_bench.reproduce.experiment import SHIPPED
 
 SITES = 'sites = ["London", "Paris", "Frankfurt"]'

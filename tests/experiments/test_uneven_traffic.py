@@ -19,15 +19,15 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import LeadIn, main_settings, plan_run
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.experiments.config.study_grid import setups
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.manifest import manifest_settings
 from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.experiments.runs.steady_state import lead_into_load
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.study.grid import setups
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.experiments.throughput.causes import Cost
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.folder.throughput import Cost
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.report.answers.bottlenecks import short_causes, short_limits
 from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum

@@ -10,8 +10,8 @@ import pytest
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config.measured_disks import read_measurement
+from consensus_bench.experiments.config.study_grid import parse_vary
 from consensus_bench.experiments.runs.limits import parse_limits
-from consensus_bench.experiments.study.grid import parse_vary
 from consensus_bench.inputs.workloads.trace_file import parse_trace
 from consensus_bench.inputs.workloads.ycsb import parse_ycsb
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault

@@ -15,9 +15,9 @@ from click.testing import CliRunner
 import consensus_bench
 from consensus_bench.api.settings import CommonSettings
 from consensus_bench.cli import group
+from consensus_bench.experiments.config.failover import Failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.failover.scenario import Failover
 from consensus_bench.experiments.throughput.run import Throughput
 from consensus_bench.topology.prices import load_prices
 

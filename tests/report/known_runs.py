@@ -10,8 +10,8 @@ import pandas as pd
 import run_folder
 
 import consensus_bench
-from consensus_bench.experiments.comparison.causes import Split
 from consensus_bench.experiments.runs import tables
+from consensus_bench.folder.comparison import Split
 
 US, EU = run_folder.SITES
 SHARES = {US: 3.0, EU: 1.0}

@@ -9,9 +9,9 @@ import pytest
 from checking_helpers import slow_except
 from msgspec.structs import replace
 
-from consensus_bench.experiments.failover.downtime import downtime_of
-from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, cost, run_trial, trials
+from consensus_bench.experiments.metrics.downtime import downtime_of
 from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.simulation.early_end import end_after_recovery
 from consensus_bench.simulation.world import World

@@ -17,12 +17,12 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.failover.downtime import downtime_of
-from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials
+from consensus_bench.experiments.metrics.downtime import downtime_of
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, column, latencies_ns, measured, throughput
 from consensus_bench.experiments.runs.measure import measure, window_of
 from tools.results.pages import RESULTS, ROOT, replace_block, table

@@ -8,18 +8,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.elections.backoff import (
-    PROTOCOL,
-    Backoff,
-    Decision,
-    decide,
-    needing_more,
-    phase_ns,
-    summary,
-    tail_bound,
-)
+from consensus_bench.experiments.elections.backoff import PROTOCOL, Backoff, decide, phase_ns, summary, tail_bound
 from consensus_bench.experiments.runs.runner import cores
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.folder.elections import Decision, needing_more
 from consensus_bench.report.backoff import MAX_BALLOTS, draw_backoff
 from consensus_bench.simulation.network import parse_jitter
 from consensus_bench.topology import load_topology

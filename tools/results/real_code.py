@@ -11,8 +11,6 @@ from typing import Final
 
 import pandas as pd
 
-from consensus_bench.experiments.comparison.causes import GIVEN
-from consensus_bench.experiments.comparison.heavy_load import HEAVY_LOAD
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import Run, plan
@@ -20,6 +18,7 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.weighted import weighted_over_runs
 from consensus_bench.experiments.runs.measure import measure, window_of
 from consensus_bench.experiments.runs.tables import write_csv
+from consensus_bench.folder.comparison import GIVEN, HEAVY_LOAD
 from tools.results.pages import RESULTS, table
 
 FILE: Final = RESULTS / "real-code/latency.csv"

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.comparison.crash_measures import ObservedCrash, timed_operations
-from consensus_bench.experiments.comparison.leader_crash import BEFORE_S, RECOVERIES, metric_of
+from consensus_bench.experiments.comparison.leader_crash import BEFORE_S, metric_of
 from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.experiments.config.run_list import Run
 from consensus_bench.experiments.failover.trial import FaultImpact, cost
@@ -15,6 +15,7 @@ from consensus_bench.experiments.metrics.latency import NS_PER_S, column
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.tables import ALL, Row, write_csv
+from consensus_bench.folder.comparison import RECOVERIES
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table

@@ -15,6 +15,7 @@ import msgspec
 from consensus_bench.contract import Ballot, Command, ConfigError, ns
 from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.runs.pool import in_order
+from consensus_bench.folder.elections import Decision
 from consensus_bench.simulation.events import NORMAL, Alarm, Delivery
 from consensus_bench.simulation.hot_path import SimulatorContext
 from consensus_bench.simulation.machine import Machine
@@ -65,16 +66,6 @@ class Backoff(msgspec.Struct, frozen=True, kw_only=True):
     def decide(self, seed: int) -> Decision:
         """Simulate the run for ``seed``."""
         return self.world(seed).decide()
-
-
-class Decision(msgspec.Struct, frozen=True):
-    """The time at which a value was chosen, and the number of ballots started up to the winning one.
-
-    If the run reached its limit, ``chosen_ns`` is None and ``ballots`` counts all ballots.
-    """
-
-    chosen_ns: int | None
-    ballots: int
 
 
 class BackoffMachine(Machine):
@@ -225,11 +216,6 @@ def tail_bound(backoff: Backoff, most: int) -> list[float]:
     for ballot in range(2, most + 1):
         bounds.append(bounds[-1] * chances[ballot % 2])
     return bounds
-
-
-def needing_more(decisions: Sequence[Decision], ballots: int) -> float:
-    """The share of runs in which the value was not chosen at one of the first ``ballots`` ballots."""
-    return sum(d.chosen_ns is None or d.ballots > ballots for d in decisions) / len(decisions)
 
 
 def summary(decisions: Sequence[Decision]) -> dict[str, float | int | None]:

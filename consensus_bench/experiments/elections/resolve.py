@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from typing import Any, Final
 
 import msgspec
@@ -12,11 +11,18 @@ from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
 from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.config.contradictions import warn_of_contradictions
+from consensus_bench.experiments.config.elections import (
+    DEFAULT_ONE_WAY,
+    Elections,
+    Range,
+    as_pair,
+    check_range,
+    one_way_bounds,
+)
 from consensus_bench.experiments.config.input_names import without_copied_paths
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.elections.settings import DEFAULT_ONE_WAY, Elections
-from consensus_bench.experiments.elections.trial import Range, Trial
+from consensus_bench.experiments.elections.trial import Trial
 from consensus_bench.inputs.notices import Doubt, table_doubts, warn_once
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.topology import load_topology
@@ -50,9 +56,9 @@ def prepare(e: Elections) -> Prepared:
     e.validate()
     for name, bounds in (("election-timeout", e.election_timeout), ("vote-write", e.vote_write),
                          ("candidate-write", e.candidate_write)):  # fmt: skip
-        _check_range(f"--{name}", bounds)
+        check_range(f"--{name}", bounds)
     if e.election_timeout[0] <= 0:
-        raise ConfigError(f"--election-timeout {_pair(e.election_timeout)}: must be above 0")
+        raise ConfigError(f"--election-timeout {as_pair(e.election_timeout)}: must be above 0")
     if e.timer_resolution_ms > e.election_timeout[1]:
         raise ConfigError(f"--timer-resolution {e.timer_resolution_ms:g}: must not exceed the election timeout")
     sites, delay_ns, one_way, warnings = _delays(e)
@@ -115,18 +121,6 @@ def _departure(e: Elections, options: dict[str, Any]) -> str:
     return Doubt(f"elections {runs}; {advice}", f"The experiment {runs}.")
 
 
-def _pair(bounds: Range) -> str:
-    return ",".join(f"{value:g}" for value in bounds)
-
-
-def _check_range(name: str, bounds: Range) -> None:
-    low, high = bounds
-    if not (math.isfinite(low) and math.isfinite(high) and low >= 0):
-        raise ConfigError(f"{name} {_pair(bounds)}: must be two times in ms, neither negative")
-    if low > high:
-        raise ConfigError(f"{name} {_pair(bounds)}: the lower bound must come first, as in {_pair((high, low))}")
-
-
 def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...], Range | None, list[str]]:
     """Return the sites, the one-way delays in ns, the range of random delays that overrides them, and warnings."""
     if e.topology is None and not e.sites and not e.table:
@@ -145,20 +139,6 @@ def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...],
         raise ConfigError(f"--replicas {e.servers}: {len(sites)} sites are given; omit --replicas")
     delays_ns = topology.select(sites).delays_ns()
     return sites, delays_ns, None, table_doubts([*topology.warnings, *warn_of_contradictions(topology, sites)])
-
-
-def one_way_bounds(text: str) -> Range:
-    """Return the lowest and highest delay of a value of ``--one-way``, in ms."""
-    kind, _, rest = text.partition(":")
-    try:
-        values = [float(word) for word in rest.split(",")]
-    except ValueError:
-        values = []
-    if len(values) != {"constant": 1, "uniform": 2}.get(kind):
-        raise ConfigError(f"--one-way {text}: write constant:MS or uniform:LOW,HIGH, as in uniform:30,40")
-    bounds = (values[0], values[-1])
-    _check_range("--one-way", bounds)
-    return bounds
 
 
 def _options(e: Elections, size: int) -> dict[str, Any]:

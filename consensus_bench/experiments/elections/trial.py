@@ -21,6 +21,7 @@ import msgspec
 from consensus_bench.contract import Cluster, Command, Message, Options, Replica, ns
 from consensus_bench.contract.context import BROADCAST, BROADCAST_UNSYNCED, SEND, SEND_UNSYNCED
 from consensus_bench.contract.steps import Deliver, Input, Request, Start, step, write
+from consensus_bench.experiments.config.elections import Range
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.events import NORMAL, Alarm
 from consensus_bench.simulation.hot_path import SimulatorContext
@@ -37,7 +38,6 @@ LIMIT: Final = 1000
 MIN_LIMIT_NS: Final = 60_000_000_000
 
 Contents = Mapping[Hashable, Any]
-Range = tuple[float, float]
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True):

@@ -7,14 +7,14 @@ from collections.abc import Collection, Sequence
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from consensus_bench.experiments.failover.downtime import (
+from consensus_bench.experiments.metrics.availability import ending_ns
+from consensus_bench.experiments.metrics.downtime import (
     MIN_EXTRA_GAP_MS,
     TrialEvents,
     gaps_after_fault,
     longest_gap,
     stalled_waits,
 )
-from consensus_bench.experiments.metrics.availability import ending_ns
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, Window, column, due_within, latencies_ns
 from consensus_bench.experiments.metrics.outage import DELAYED_NS
 

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from consensus_bench.contract import ns
-from consensus_bench.experiments.failover.downtime import downtime_of
 from consensus_bench.experiments.failover.trial import FaultImpact, Trial, TrialResult, run_trial, site_gaps, world_of
+from consensus_bench.experiments.metrics.downtime import downtime_of
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import collector_paused, run_and_check, violation_in_repeat

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.placement.results import RoleEffect, Traffic
 from consensus_bench.experiments.placement.traffic import traffic_per_operation
+from consensus_bench.folder.plan.results import RoleEffect, Traffic
 from consensus_bench.topology.placement import Deployment, Placement, region_of
 
 

@@ -9,17 +9,17 @@ from typing import Final, NamedTuple
 import msgspec
 
 from consensus_bench.contract.phases import phase
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.config.scenario import merged
 from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
-from consensus_bench.experiments.failover.downtime import downtime_of
-from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import Trial, TrialResult, trials
+from consensus_bench.experiments.metrics.downtime import downtime_of
 from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.experiments.placement.conditions import Conditions
-from consensus_bench.experiments.placement.results import TRIALS
 from consensus_bench.experiments.placement.simulate import crashing, results_of, scenario_of
-from consensus_bench.experiments.placement.system_settings import SystemDowntime, SystemSettings
 from consensus_bench.experiments.runs.runner import Progress
+from consensus_bench.folder.plan.conditions import Conditions
+from consensus_bench.folder.plan.results import TRIALS
+from consensus_bench.folder.plan.system_settings import SystemDowntime, SystemSettings
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, majority

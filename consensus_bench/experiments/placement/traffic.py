@@ -19,9 +19,9 @@ from consensus_bench.contract.values import sizer
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario, merged
-from consensus_bench.experiments.placement.etcd_timeout import MONTH
-from consensus_bench.experiments.placement.results import Flows, Traffic
 from consensus_bench.experiments.placement.simulate import bypassing_learners, scenario_of
+from consensus_bench.folder.plan.etcd_timeout import MONTH
+from consensus_bench.folder.plan.results import Flows, Traffic
 from consensus_bench.simulation.events import Response
 from consensus_bench.simulation.hot_path import RESPONSE_BYTES
 from consensus_bench.simulation.network import Link

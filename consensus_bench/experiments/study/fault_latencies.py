@@ -4,19 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import Final
 
 from consensus_bench.experiments.failover.trial import ALL, FaultImpact, Trial
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.experiments.metrics.weighted import mean_of_sites
+from consensus_bench.folder.study import FAULT_LATENCIES
 from consensus_bench.simulation.faults.kinds import Crash
-
-FAULT_LATENCIES: Final = {
-    prefixed(kind, f"mean_{when}"): prefixed(kind, when)
-    for kind in ("", *OPERATION_KINDS)
-    for when in ("before_ms", "after_ms")
-}
-"""Each column, named as in the ``scores`` of ``failover``, with its field of ``Outage``."""
 
 
 def latencies_by_site(trial: Trial, cost: FaultImpact, shares: Mapping[str, float]) -> dict[str, list[float | None]]:

@@ -8,9 +8,9 @@ from typing import Any
 
 from consensus_bench.experiments.config.fields import table_at
 from consensus_bench.experiments.config.ignored import not_used_by
-from consensus_bench.experiments.study.grid import NO_SWEEPS, has_local_reads
-from consensus_bench.experiments.study.settings import StudyOptions
-from consensus_bench.experiments.study.varied_shares import site_of_share
+from consensus_bench.experiments.config.study import StudyOptions
+from consensus_bench.experiments.config.study_grid import NO_SWEEPS, has_local_reads
+from consensus_bench.experiments.config.varied_shares import site_of_share
 from consensus_bench.inputs.notices import print_note
 
 

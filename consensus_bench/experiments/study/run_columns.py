@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 from consensus_bench.experiments.comparison.crash_measures import ObservedCrash
 from consensus_bench.experiments.comparison.scorecard import POPULATION_COLUMNS, populations
 from consensus_bench.experiments.config.run_list import Run
-from consensus_bench.experiments.failover.downtime import longest_outage_ms
 from consensus_bench.experiments.failover.trial import trial_events
+from consensus_bench.experiments.metrics.downtime import longest_outage_ms
 from consensus_bench.experiments.metrics.latency import column, fast_share, measured
 from consensus_bench.experiments.runs.measure import Numbers, window_of
 from consensus_bench.experiments.runs.tables import ALL, BUSIEST, OF_REPLICA, busiest_resource, replica_cells

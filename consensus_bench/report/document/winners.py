@@ -28,7 +28,10 @@ def verdicts_as_data(topic: Topic) -> list[dict[str, Any]]:
 
     if not topic.deciding:
         return [*map(alone, topic.rows)]
-    main = _data(topic) | {HEAVY_LOAD: alone(row) for row in topic.rows[1:] if row.condition == HEAVY_LOAD}
+    main = _data(topic)
+    for row in topic.rows[1:]:
+        if row.condition == HEAVY_LOAD:
+            main[HEAVY_LOAD] = alone(row)
     return [main, *(alone(topic.rows[index]) for index in topic.listed)]
 
 

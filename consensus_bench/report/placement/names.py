@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.placement.results import Plan, Traffic
-from consensus_bench.experiments.placement.system_settings import SYSTEMS
+from consensus_bench.folder.plan.results import Plan, Traffic
+from consensus_bench.folder.plan.system_settings import SYSTEMS
 from consensus_bench.report.common.formatting import display_name, seconds
 from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.topology import Topology

@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.placement.results import Plan
-from consensus_bench.experiments.placement.system_settings import SystemSettings
+from consensus_bench.folder.plan.results import Plan
+from consensus_bench.folder.plan.system_settings import SystemSettings
 from consensus_bench.report.common.pages.page import Section
 from consensus_bench.report.placement.answer import (
     alternative_section,

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.experiments.failover.tables import MEASUREMENTS as FAILOVER
 from consensus_bench.experiments.metrics.definition import RATE, TIME
-from consensus_bench.experiments.study.fault_latencies import FAULT_LATENCIES
-from consensus_bench.experiments.study.store import MEASUREMENTS
+from consensus_bench.folder.failover import MEASUREMENTS as FAILOVER
+from consensus_bench.folder.study import FAULT_LATENCIES, MEASUREMENTS
 
 _DECLARED: Final = {
     "throughput_ops": RATE,

@@ -8,9 +8,10 @@ import pytest
 
 from consensus_bench.experiments.comparison.crash_measures import CrashTrial
 from consensus_bench.experiments.comparison.crash_trials import CrashTrials
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES, crash_runs, metric_of
+from consensus_bench.experiments.comparison.leader_crash import crash_runs, metric_of
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 
 
 @pytest.mark.parametrize(("long_outages", "added"), [(1, {}), (4, {"raft": 38, "multi-paxos": 38}), (8, {})])

@@ -4,22 +4,16 @@ import pytest
 from small import SITES
 
 from consensus_bench.experiments.comparison.crash_measures import measured_crash
-from consensus_bench.experiments.comparison.leader_crash import (
-    RECOVERIES,
-    SURVIVING_SITES,
-    crash_config,
-    crash_runs,
-    metric_of,
-)
-from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, SURVIVING_TAIL
+from consensus_bench.experiments.comparison.leader_crash import crash_config, crash_runs, metric_of
+from consensus_bench.experiments.config.failover import Failover, prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.failover.downtime import downtime_of, recovery
-from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
 from consensus_bench.experiments.failover.trial import probed_trials, run_trial
+from consensus_bench.experiments.metrics.downtime import downtime_of, recovery
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.limits import Limit, verdicts
 from consensus_bench.experiments.runs.measure import Result, run_and_save
+from consensus_bench.folder.comparison import BY_PROTOCOL, RECOVERIES, SURVIVING_SITES, SURVIVING_TAIL
 
 PRIVATE_KEYS, CRASHED_SITE, HOT_KEY = RECOVERIES
 ALONE = {"client_sites": [SITES[0]], "leader": SITES[0]}

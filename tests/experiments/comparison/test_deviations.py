@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from small import SITES
 
 from consensus_bench.experiments.comparison.deviations import derived, derived_by_search, find_deviations
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES
 from consensus_bench.experiments.comparison.manifest_entries import _deviations
 from consensus_bench.experiments.comparison.schedule import Schedule
 from consensus_bench.experiments.config.resolve import prepare
@@ -16,6 +15,7 @@ from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.experiments.runs.probes import slowed
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import Settings
 

@@ -4,12 +4,13 @@ import pytest
 from msgspec.structs import replace
 
 from consensus_bench.experiments.comparison.deviations import derived, find_deviations
-from consensus_bench.experiments.comparison.heavy_load import HEAVY_LOAD, heavy_rate
+from consensus_bench.experiments.comparison.heavy_load import heavy_rate
 from consensus_bench.experiments.comparison.manifest_entries import _crashed_share
 from consensus_bench.experiments.comparison.workloads import _heavy_load, alternatives
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.folder.comparison import HEAVY_LOAD
 
 
 def setup_with(**settings):

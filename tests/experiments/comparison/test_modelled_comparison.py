@@ -11,7 +11,6 @@ from operation_tables import GET, MS, PUT, every, joined, operations
 
 from consensus_bench.experiments.comparison import leader_crash
 from consensus_bench.experiments.comparison.best_sites import SiteSearch
-from consensus_bench.experiments.comparison.limits import BY_PROTOCOL, BY_SITE
 from consensus_bench.experiments.comparison.network_minimum import network_minima
 from consensus_bench.experiments.comparison.published_order import published_runs, with_published_order
 from consensus_bench.experiments.comparison.run import early_scorecard, run_prepared
@@ -26,6 +25,7 @@ from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.bounds import bounds_of
 from consensus_bench.experiments.runs.measure import Result, window_of
 from consensus_bench.experiments.runs.tables import read_csv, write_csv
+from consensus_bench.folder.comparison import BY_PROTOCOL, BY_SITE
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.workload import HOT_KEY, OPEN_LOOP_PRIVATE_KEYS
 from consensus_bench.verification import Check

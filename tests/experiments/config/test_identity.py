@@ -11,15 +11,15 @@ from small import SITES, small
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import run_prepared
+from consensus_bench.experiments.config.failover import Failover, prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, read_toml, scenario_toml
-from consensus_bench.experiments.failover.scenario import Failover, prepare_failover
+from consensus_bench.experiments.config.throughput import make_throughput
 from consensus_bench.experiments.runs.checkpoints import write_manifest
 from consensus_bench.experiments.runs.provenance import code_hash
 from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import Throughput
-from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.nemesis import SAFE

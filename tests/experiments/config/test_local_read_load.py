@@ -8,14 +8,15 @@ from operation_tables import GET, PUT, operations
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.crash_measures import timed_operations
-from consensus_bench.experiments.comparison.leader_crash import SURVIVING_SITES, crash_runs, metric_of
+from consensus_bench.experiments.comparison.leader_crash import crash_runs, metric_of
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
-from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.folder.comparison import SURVIVING_SITES
 
 LOCAL = {"read_percent": 95, "options": {"raft": {"reads": "local"}}}
 

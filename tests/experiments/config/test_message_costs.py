@@ -9,10 +9,10 @@ from consensus_bench.experiments.config.profile_tables import profile_flags, res
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
+from consensus_bench.experiments.config.study_grid import combinations, parse_vary, setups
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.runs.checkpoints import write_manifest
 from consensus_bench.experiments.runs.saved_settings import changed_defaults, differences
-from consensus_bench.experiments.study.grid import combinations, parse_vary, setups
 from consensus_bench.simulation.world import World
 
 EVEN = (6.5, 6.5)

@@ -14,8 +14,8 @@ from consensus_bench.experiments.config.entries import ineffective_options
 from consensus_bench.experiments.config.profile_tables import COST_KEYS, profile_flags
 from consensus_bench.experiments.config.resolve import Setup, prepare
 from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, merged, scenario_toml
+from consensus_bench.experiments.config.study_grid import combinations, parse_vary, setups
 from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.study.grid import combinations, parse_vary, setups
 from consensus_bench.simulation.profiles import find_profile
 
 

@@ -14,11 +14,11 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.config.chosen import with_chosen
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.failover import Failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan, rate_of
 from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.study.settings import StudyOptions
+from consensus_bench.experiments.config.study import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.live.scenario import prepare_live
 

@@ -7,11 +7,11 @@ import pytest
 from consensus_bench.contract import Cluster, ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.config.flag_values import option_tables
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, scenario_toml
 from consensus_bench.experiments.failover.run import run_failover
-from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.runs.probes import longer_timers
 from consensus_bench.protocols.raft.etcd import EtcdOptions, RaftEtcd
 from consensus_bench.report.failover.conclusions import fault_table

@@ -7,16 +7,8 @@ from itertools import combinations, pairwise
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.elections.backoff import (
-    Backoff,
-    Decision,
-    decide,
-    exposure,
-    needing_more,
-    phase_ns,
-    summary,
-    tail_bound,
-)
+from consensus_bench.experiments.elections.backoff import Backoff, decide, exposure, phase_ns, summary, tail_bound
+from consensus_bench.folder.elections import Decision, needing_more
 from consensus_bench.topology import load_topology
 
 ALL = (0, 1, 2, 3, 4)

@@ -6,10 +6,10 @@ import pytest
 from checking_helpers import slow_except, slow_if
 
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import ALL, cost, run_trial, trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import measure, run_and_check

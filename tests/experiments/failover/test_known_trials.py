@@ -9,18 +9,19 @@ from model_system import FOUR_SITES, ROUND, probe
 from msgspec.structs import astuple, replace
 from operation_tables import GET, MS, every, joined, operations
 
-from consensus_bench.experiments.failover.downtime import downtime_ms, downtime_of
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.ending import Ending, is_cut_short
 from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
 from consensus_bench.experiments.failover.run import run_trials
-from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.tables import FAILOVER, OF_WRITES, rows_of_trial, write_failover
+from consensus_bench.experiments.failover.tables import rows_of_trial, write_failover
 from consensus_bench.experiments.failover.trial import TrialResult, cost, fault_delay_ms, trials
+from consensus_bench.experiments.metrics.downtime import downtime_ms, downtime_of
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from consensus_bench.experiments.runs.measure import ANSWERED, Result
 from consensus_bench.experiments.runs.runner import silent
 from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.failover import FAILOVER, OF_WRITES
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 from consensus_bench.simulation.groups.fault_writes import FIRST_KEY

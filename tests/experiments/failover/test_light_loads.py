@@ -7,14 +7,15 @@ from operation_tables import every, joined, operations
 from small import SITES
 
 import consensus_bench
-from consensus_bench.experiments.failover.downtime import TrialEvents, longest_gap
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.light_load import without_hiding_probes
-from consensus_bench.experiments.failover.scenario import prepare_failover
-from consensus_bench.experiments.failover.tables import FAILOVER, rows_of_trial
+from consensus_bench.experiments.failover.tables import rows_of_trial
 from consensus_bench.experiments.failover.trial import probed_trials, run_trial, trials
+from consensus_bench.experiments.metrics.downtime import TrialEvents, longest_gap
 from consensus_bench.experiments.metrics.end_state import are_probes
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.measure import window_of
+from consensus_bench.folder.failover import FAILOVER
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 from consensus_bench.simulation.operations import COLUMNS

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from consensus_bench.contract import PropertyViolated
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.retry_waits import with_retry_waits
-from consensus_bench.experiments.failover.scenario import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials, world_of
 from consensus_bench.simulation.clients import Population
 from consensus_bench.simulation.faults.causes import QuorumLog

@@ -13,11 +13,11 @@ import consensus_bench
 from consensus_bench.api.scenarios import Source
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.failover import Failover, resolve_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario, make_scenario, read_toml
+from consensus_bench.experiments.config.study import StudyOptions
 from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.failover.scenario import Failover, resolve_failover
-from consensus_bench.experiments.study.settings import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 
 SITES = ["Virginia", "Ohio", "Oregon"]

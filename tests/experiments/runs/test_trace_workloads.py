@@ -11,10 +11,11 @@ from small import SITES
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import run_prepared
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.config.throughput import make_throughput
 from consensus_bench.experiments.failover.trial import run_trial, trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.experiments.runs.checkpoints import read_manifest
@@ -24,7 +25,6 @@ from consensus_bench.experiments.runs.run_folder import Interrupted
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import searches
-from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.report.load import load
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")

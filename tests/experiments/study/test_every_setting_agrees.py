@@ -17,13 +17,13 @@ from pandas import DataFrame
 from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.contract.registry import find_protocol
+from consensus_bench.experiments.config.failover import resolve_failover
 from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.failover.scenario import resolve_failover
+from consensus_bench.experiments.config.study import SETTINGS, StudyOptions
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import CapacitySearch, FaultTrial, Simulation
 from consensus_bench.experiments.throughput.run import searches

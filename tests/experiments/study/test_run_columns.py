@@ -4,11 +4,11 @@ import pandas as pd
 import pytest
 
 from consensus_bench.api.running import run_experiment
-from consensus_bench.experiments.comparison.limits import BY_SITE
 from consensus_bench.experiments.comparison.scorecard import POPULATION_COLUMNS
 from consensus_bench.experiments.runs.measure import Numbers
 from consensus_bench.experiments.runs.tables import CONFLICT, COSTS, LOAD, OF_REPLICA, RESOURCES, SUMMARY
 from consensus_bench.experiments.study.tasks import columns
+from consensus_bench.folder.comparison import BY_SITE
 
 
 def test_every_declared_measurement_is_a_column():

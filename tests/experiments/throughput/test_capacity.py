@@ -14,6 +14,7 @@ from small import HERE, SITES
 from consensus_bench.experiments.comparison.scorecard import flip_factor
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.throughput import make_throughput
 from consensus_bench.experiments.metrics.backlog import Backlog, backlog
 from consensus_bench.experiments.metrics.lag import Lag
 from consensus_bench.experiments.metrics.latency import Latencies, Window
@@ -24,7 +25,6 @@ from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.search import ProbeAt, find_capacity, predicted, within_slo
-from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, scorecard_searches
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.operations import COLUMNS

@@ -6,12 +6,12 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.config.throughput import make_throughput
 from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS
 from consensus_bench.experiments.throughput.run import run_throughput, searches
-from consensus_bench.experiments.throughput.settings import make_throughput
 from consensus_bench.experiments.throughput.tables import write_capacity
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol

@@ -3,7 +3,7 @@
 import pytest
 from health_runs import A, B, C, Run
 
-from consensus_bench.experiments.failover.scenario import prepare_failover
+from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.trial import run_trial, trials
 from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.simulation.world import World

@@ -7,7 +7,7 @@ import pandas as pd
 import pytest
 from msgspec.structs import replace
 
-from consensus_bench.experiments.throughput.contention import hot_write_share, quorum_round_ms
+from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
 from consensus_bench.report import load
 from consensus_bench.report.answers.real_code import estimate_caveats, throughput_caveats
 from consensus_bench.report.compare.text.throughput_answer import maximum_answer

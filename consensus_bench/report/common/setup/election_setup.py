@@ -9,8 +9,8 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract.text import joined
+from consensus_bench.experiments.config.elections import one_way_bounds
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
-from consensus_bench.experiments.elections.resolve import one_way_bounds
 from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedScenario
 from consensus_bench.topology import load_topology, topology_names
 

@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 import run_folder
 
-from consensus_bench.experiments.comparison.leader_crash import RECOVERIES, SURVIVING_SITES
+from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 from consensus_bench.report import load
 from consensus_bench.report.compare.samples.decisions import throughput_decision
 from consensus_bench.report.compare.samples.recovery import OWN_WORKLOAD, silenced_by_workload

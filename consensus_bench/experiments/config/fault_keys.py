@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.experiments.failover.scenario import Failover
+from consensus_bench.experiments.config.failover import Failover
 from consensus_bench.simulation.faults.kinds import TIMES, Fault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault, parse_faults
 

@@ -10,13 +10,13 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.config import shared_settings as shared
+from consensus_bench.experiments.config.elections import Elections
+from consensus_bench.experiments.config.failover import Failover
 from consensus_bench.experiments.config.fields import Config, Setting
 from consensus_bench.experiments.config.flag_values import split_assignment
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.config.setting_names import expand_shorthands
-from consensus_bench.experiments.elections.settings import Elections
-from consensus_bench.experiments.failover.scenario import Failover
-from consensus_bench.experiments.throughput.settings import Throughput
+from consensus_bench.experiments.config.throughput import Throughput
 
 SETTINGS: Final[dict[str, type[Config]]] = {each.command: each for each in (Scenario, Throughput, Failover, Elections)}
 """The settings type of each kind of experiment that a study can run."""
@@ -160,3 +160,6 @@ class StudyOptions(Config, frozen=True, kw_only=True):
         if "shard" in own and not study.out:
             raise ConfigError("--shard {}/{}: requires --out DIR; the shards may share one folder".format(*study.shard))
         return study
+
+
+KIND: Final = "study"

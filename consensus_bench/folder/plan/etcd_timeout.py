@@ -15,7 +15,7 @@ from typing import Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
 
-from consensus_bench.experiments.placement.stall_evidence import (
+from consensus_bench.folder.plan.stall_evidence import (
     ABOUT_A_DAY,
     CLEARLY,
     DAY,
@@ -24,8 +24,8 @@ from consensus_bench.experiments.placement.stall_evidence import (
     pooled,
     rates_of,
 )
-from consensus_bench.experiments.placement.system_settings import ETCD_DEFAULT_MS, ETCD_MAX_ELECTION_MS
-from consensus_bench.experiments.placement.timeouts import ROUND_TRIPS
+from consensus_bench.folder.plan.system_settings import ETCD_DEFAULT_MS, ETCD_MAX_ELECTION_MS
+from consensus_bench.folder.plan.timeouts import ROUND_TRIPS
 from consensus_bench.inputs.disks.stalls import Stalls
 
 MONTH: Final = 30 * DAY

@@ -14,17 +14,17 @@ from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry
+from consensus_bench.experiments.config.failover import Failover, is_failover, resolve_failover
+from consensus_bench.experiments.config.fault_keys import fault_keys, varied_faults
 from consensus_bench.experiments.config.fields import Config
 from consensus_bench.experiments.config.flag_values import split_target
 from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS, rebased
+from consensus_bench.experiments.config.replica_counts import sites_for
 from consensus_bench.experiments.config.resolve import Setup, prepare, topology_of
 from consensus_bench.experiments.config.scenario import FAULT_TYPES, Scenario, merged
 from consensus_bench.experiments.config.site_timeouts import BY_SITE
-from consensus_bench.experiments.failover.scenario import Failover, is_failover, resolve_failover
-from consensus_bench.experiments.study.fault_keys import fault_keys, varied_faults
-from consensus_bench.experiments.study.replica_counts import sites_for
-from consensus_bench.experiments.study.settings import SETTINGS, StudyOptions
-from consensus_bench.experiments.study.varied_shares import site_of_share, with_share
+from consensus_bench.experiments.config.study import SETTINGS, StudyOptions
+from consensus_bench.experiments.config.varied_shares import site_of_share, with_share
 from consensus_bench.inputs.workloads.sizes import parse_size
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.migrations.removed import removal

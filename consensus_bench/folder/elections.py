@@ -7,6 +7,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from consensus_bench.contract.registry import display_name
 from consensus_bench.experiments.metrics.definition import FAILURES, TIME_UNTIL
 from consensus_bench.experiments.metrics.intervals import quantile
@@ -48,3 +50,18 @@ def _limited_rows(folder: Path) -> list[dict[str, Any]]:
 
 
 MEASUREMENTS: Final = Measurements(dict.fromkeys(TIMES, TIME_UNTIL) | {"without_leader": FAILURES}, _limited_rows)
+
+
+class Decision(msgspec.Struct, frozen=True):
+    """The time at which a value was chosen, and the number of ballots started up to the winning one.
+
+    If the run reached its limit, ``chosen_ns`` is None and ``ballots`` counts all ballots.
+    """
+
+    chosen_ns: int | None
+    ballots: int
+
+
+def needing_more(decisions: Sequence[Decision], ballots: int) -> float:
+    """The share of runs in which the value was not chosen at one of the first ``ballots`` ballots."""
+    return sum(d.chosen_ns is None or d.ballots > ballots for d in decisions) / len(decisions)

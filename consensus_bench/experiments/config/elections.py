@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Final, Literal, Self
 
@@ -16,6 +17,7 @@ from consensus_bench.experiments.config.flag_values import names, range_ms, sett
 from consensus_bench.experiments.config.option_defaults import of_classes, recorded_options
 from consensus_bench.topology.table_format import TableFormat
 
+Range = tuple[float, float]
 MAX_TRIALS: Final = 10_000_000
 DEFAULT_ONE_WAY: Final = "uniform:30,40"
 _WRITE: Final = Setting("", "LOW,HIGH", "Protocols", accepts="Sequence[float] | str", parse=range_ms, always_saved=True)
@@ -112,3 +114,29 @@ class Elections(Config, frozen=True, kw_only=True):
 def command_line(e: Elections) -> str:
     """Return the ``consensus-bench elections`` command that reproduces ``e``."""
     return e.command_line(table=TableFormat.of(e.table).flags())
+
+
+def as_pair(bounds: Range) -> str:
+    return ",".join(f"{value:g}" for value in bounds)
+
+
+def check_range(name: str, bounds: Range) -> None:
+    low, high = bounds
+    if not (math.isfinite(low) and math.isfinite(high) and low >= 0):
+        raise ConfigError(f"{name} {as_pair(bounds)}: must be two times in ms, neither negative")
+    if low > high:
+        raise ConfigError(f"{name} {as_pair(bounds)}: the lower bound must come first, as in {as_pair((high, low))}")
+
+
+def one_way_bounds(text: str) -> Range:
+    """Return the lowest and highest delay of a value of ``--one-way``, in ms."""
+    kind, _, rest = text.partition(":")
+    try:
+        values = [float(word) for word in rest.split(",")]
+    except ValueError:
+        values = []
+    if len(values) != {"constant": 1, "uniform": 2}.get(kind):
+        raise ConfigError(f"--one-way {text}: write constant:MS or uniform:LOW,HIGH, as in uniform:30,40")
+    bounds = (values[0], values[-1])
+    check_range("--one-way", bounds)
+    return bounds

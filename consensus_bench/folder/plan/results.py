@@ -10,19 +10,19 @@ import msgspec
 
 from consensus_bench.experiments.config.scenario import MIN_REPLICAS
 from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
-from consensus_bench.experiments.placement.conditions import Conditions
-from consensus_bench.experiments.placement.etcd_timeout import Choice, choose
-from consensus_bench.experiments.placement.failures import Failure
-from consensus_bench.experiments.placement.system_roles import Layout
-from consensus_bench.experiments.placement.system_settings import (
+from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
+from consensus_bench.folder.plan.conditions import Conditions
+from consensus_bench.folder.plan.etcd_timeout import Choice, choose
+from consensus_bench.folder.plan.failures import Failure
+from consensus_bench.folder.plan.system_roles import Layout
+from consensus_bench.folder.plan.system_settings import (
     SYSTEMS,
     SystemDowntime,
     SystemSettings,
     system_settings,
     vault_settings,
 )
-from consensus_bench.experiments.placement.timeouts import Timeouts, farthest_pair, timeouts_for
-from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
+from consensus_bench.folder.plan.timeouts import Timeouts, farthest_pair, timeouts_for
 from consensus_bench.inputs.disks.stalls import Stalls
 from consensus_bench.inputs.notices import table_doubts
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile

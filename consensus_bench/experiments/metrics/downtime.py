@@ -9,18 +9,16 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.failover.phases import first_commit_ns
 from consensus_bench.experiments.metrics.availability import SiteRun, silence_ms
 from consensus_bench.experiments.metrics.by_kind import is_of_kind
+from consensus_bench.experiments.metrics.intervals import median_interval
 from consensus_bench.experiments.metrics.latency import NS_PER_MS, Window, column
 from consensus_bench.experiments.metrics.outage import DELAYED_NS, Outage, trial_gaps
+from consensus_bench.experiments.metrics.phases import first_commit_ns
 from consensus_bench.simulation.operations import NEVER
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.config.resolve import Setup
     from consensus_bench.experiments.metrics.latency import Table
-    from consensus_bench.experiments.runs.limits import Limit
 
 MIN_EXTRA_GAP_MS: Final = 100
 """A gap between responses is downtime if it exceeds an ordinary gap by this much."""
@@ -175,13 +173,6 @@ def _passing_latency_ms(table: Table, gap: range, events: TrialEvents) -> float 
     return float(waits_ns.mean()) / NS_PER_MS if len(waits_ns) else None
 
 
-def refuse_gap_limit(setup: Setup, limit: Limit, instead: str) -> None:
-    """Raise ``ConfigError`` if ``limit``, which is on a gap between responses, applies to several groups."""
-    for entry in setup.entries:
-        if limit.protocol in ("", entry.label) and setup.has_several_groups(entry):
-            raise ConfigError(f"--limit {limit.measure}: not measured for the groups of {entry.label}; use {instead}")
-
-
 class Recovery(NamedTuple):
     """The longest downtime in one trial among the sites whose nearest replica survived, and among the rest.
 
@@ -203,3 +194,10 @@ def recovery(downtimes: Mapping[str, float], crashed: Collection[str]) -> Recove
 def crashed_sites(nearest: Mapping[str, str], target: str) -> list[str]:
     """Return the client sites whose ``nearest`` replica is listed in ``target``, the target of a logged crash."""
     return [site for site, replica in nearest.items() if f",{replica}," in f",{target},"]
+
+
+def is_precise(downtimes_ms: Sequence[float], percent: float) -> bool:
+    """Whether the median is known within ``percent``, or within the shortest downtime."""
+    median = median_interval(downtimes_ms)
+    tolerance_ms = max(median.mean * percent / 100, MIN_EXTRA_GAP_MS)
+    return median.low == median.high or (math.isfinite(median.high) and median.half <= tolerance_ms)

@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.placement.failures import Failure
-from consensus_bench.experiments.placement.system_roles import (
+from consensus_bench.folder.plan.failures import Failure
+from consensus_bench.folder.plan.system_roles import (
     Feature,
     Layout,
     cockroach_features,
@@ -20,7 +20,7 @@ from consensus_bench.experiments.placement.system_roles import (
     etcd_features,
     vault_features,
 )
-from consensus_bench.experiments.placement.timeouts import MIN_ELECTION_MS, ROUND_TRIPS, Timeouts
+from consensus_bench.folder.plan.timeouts import MIN_ELECTION_MS, ROUND_TRIPS, Timeouts
 from consensus_bench.topology.closed_forms import Route
 from consensus_bench.topology.placement import Deployment, ReadMode
 

@@ -1,0 +1,217 @@
+"""The results of a study: its table, and the files of its finished runs."""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Iterator, Mapping
+from itertools import compress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
+
+import msgspec
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.contract.shell import quoted
+from consensus_bench.experiments.config.study_grid import (
+    format_point,
+)
+from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, variants
+from consensus_bench.experiments.runs.checkpoints import read_manifest
+from consensus_bench.experiments.runs.limits import Measurements, metrics_of
+from consensus_bench.experiments.runs.manifest import Violation
+from consensus_bench.experiments.runs.other_releases import how_to_continue, other_release
+from consensus_bench.experiments.runs.tables import (
+    reading_table,
+)
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.comparison import BY_SITE
+from consensus_bench.folder.elections import MEASUREMENTS as ELECTIONS
+from consensus_bench.folder.elections import TIMES
+from consensus_bench.folder.failover import MEASUREMENTS as FAILOVER
+from consensus_bench.folder.throughput import MEASUREMENTS as THROUGHPUT
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.migrations.studies import former_columns
+from consensus_bench.migrations.tables import migrate_latencies, migrate_study_results
+
+if TYPE_CHECKING:
+    from pandas import DataFrame
+
+Values: TypeAlias = tuple[tuple[str, str], ...]
+"""The name of each of the user's classes and processes in a run, with the digest of the values that it uses."""
+
+
+class RunResult(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A run's result rows (none after a violation), and its failed and inconclusive checks."""
+
+    rows: list[tuple[Any, ...]]
+    violations: list[Violation]
+    undecided: list[Violation]
+    values: Values = ()
+
+
+TOLERATED_COLUMN: Final = "tolerated_failures"
+FAULT_LATENCIES: Final = {
+    prefixed(kind, f"mean_{when}"): prefixed(kind, when)
+    for kind in ("", *OPERATION_KINDS)
+    for when in ("before_ms", "after_ms")
+}
+"""Each column, named as in the ``scores`` of ``failover``, with its field of ``Outage``."""
+
+
+def own_manifests(stored: Mapping[str, Any], command: str) -> Iterator[tuple[dict[str, Any], Manifest]]:
+    """Read ``as_data``: yield each combination with the manifest of its ``command``."""
+    for each in stored.get("combinations", ()):
+        yield each["where"], Manifest.of(with_part(stored, each["setup"]) | {"kind": command})
+
+
+def with_part(part: Mapping[str, Any], rest: Mapping[str, Any]) -> dict[str, Any]:
+    """Add the ``part`` of a manifest that all combinations share to the ``rest`` of one."""
+    return {**part, **{key: with_part(part[key], value) if key in part else value for key, value in rest.items()}}
+
+
+RESULTS: Final = "results"
+PLAN_FILE: Final = f"{RESULTS}/.plan.msgpack"
+SHARD_TABLE: Final = re.compile(r"\d+-of-\d+\.parquet")
+_TEXT_COLUMNS: Final = (
+    "protocol", "site", "metric", "fault", "bottleneck", "bottleneck_resource", "bottleneck_site", "cause",
+    "injected_faults", "end_state", "successor", "unserved_sites", "unserved_cause", "busiest_site",
+    "busiest_resource",
+)  # fmt: skip
+_INTEGER_COLUMNS: Final = (
+    "seed",
+    "count",
+    *variants(["count"]),
+    "staleness_count",
+    "unanswered",
+    "given_up",
+    "failed",
+    "retried",
+    "duplicates",
+    "elections",
+    "without_leader",
+    "tolerated_failures",
+    "below_lower_bound",
+)
+
+
+class RunPlan(msgspec.Struct, frozen=True):
+    """The metadata needed to read the runs' files: their columns, and the keys of each combination's runs."""
+
+    columns: tuple[str, ...]
+    points: list[tuple[dict[str, Any], list[str]]]
+
+
+def run_file(folder: Path, key: str) -> Path:
+    """Return the file of the run ``key``, which exists once the run is finished."""
+    return folder / "runs" / f"{key}.msgpack"
+
+
+def stored_result(folder: Path, key: str) -> RunResult:
+    """Load the result of the finished run ``key``."""
+    return msgspec.msgpack.decode(run_file(folder, key).read_bytes(), type=RunResult)
+
+
+def schema_of(plan: RunPlan) -> Any:
+    import pyarrow as pa
+
+    types = {int: pa.int64(), float: pa.float64(), str: pa.string(), bool: pa.bool_()}
+    kinds = {key: type(value) for key, value in plan.points[0][0].items()}
+    kinds |= {
+        name: str if name in _TEXT_COLUMNS else int if name in _INTEGER_COLUMNS else float
+        for name in plan.columns
+        if name not in kinds
+    }
+    return pa.schema([(name, types[kind]) for name, kind in kinds.items()])
+
+
+def arrow_table(rows: list[tuple[Any, ...]], schema: Any) -> Any:
+    import pyarrow as pa
+
+    columns = [pa.array(cells, field.type) for cells, field in zip(zip(*rows, strict=True), schema, strict=True)]
+    return pa.table(columns, schema=schema)
+
+
+def result_rows(plan: RunPlan, folder: Path, finished: set[str]) -> Iterator[tuple[Any, ...]]:
+    """Yield the result rows of the runs with the keys ``finished``, each after the values of the swept parameters.
+
+    A result column with the same name as a swept parameter, such as ``fault``, is omitted.
+    """
+    kept = [name not in plan.points[0][0] for name in plan.columns]
+    for point, keys in plan.points:
+        for key in (key for key in keys if key in finished):
+            yield from ((*point.values(), *compress(row, kept)) for row in stored_result(folder, key).rows)
+
+
+def unfinished_runs(folder: Path) -> int:
+    """Count the missing runs of the study in ``folder``, taking merged shards into account."""
+    manifest = read_manifest(folder) or {}
+    if manifest.get("complete", True):
+        return 0
+    return max(0, int(manifest["planned_runs"]) - sum(1 for _ in (folder / "runs").glob("*.msgpack")))
+
+
+def missing_shard(folder: Path) -> str:
+    """The first shard without a table in ``folder``, such as "2/3", or "" if there is none."""
+    tables = [path for path in (folder / RESULTS).glob("*") if SHARD_TABLE.fullmatch(path.name)]
+    count = max((int(path.stem.rpartition("-")[2]) for path in tables), default=0)
+    done = {int(path.stem.partition("-")[0]) for path in tables}
+    return next((f"{number}/{count}" for number in range(1, count + 1) if number not in done), "")
+
+
+def read_results(folder: Path) -> DataFrame:
+    """Read the results of all shards in ``folder``."""
+    import pandas as pd
+
+    with reading_table(folder / RESULTS):
+        has_table = any((folder / RESULTS).glob("*.parquet"))
+        results = pd.read_parquet(folder / RESULTS) if has_table else _untabulated(folder)
+    if results is None:
+        raise ConfigError(f"{folder}: the study has no results that can be read yet; {how_to_finish(folder)}")
+    manifest = read_manifest(folder) or {}
+    if unfinished_runs(folder) and other_release(manifest):
+        warn_once(f"{folder}: the study is unfinished; {how_to_finish(folder)}")
+    return migrate_study_results(migrate_latencies(results, Manifest.of(manifest).shares), manifest.get("scenario", {}))
+
+
+def how_to_finish(folder: Path) -> str:
+    """Advise how to get the missing runs of the study in ``folder``."""
+    manifest = read_manifest(folder) or {}
+    if release := other_release(manifest):
+        return f"{release} began it, so {how_to_continue(folder, manifest)}"
+    return f"repeat `study` with --out {quoted(folder)} to resume"
+
+
+def _untabulated(folder: Path) -> DataFrame | None:
+    """Read the finished runs of a study that is in progress or was killed. Returns None if there are none."""
+    from consensus_bench.experiments.study.former_keys import replanned
+
+    finished = {path.stem for path in (folder / "runs").glob("*.msgpack")}
+    if not finished:
+        return None
+    if (folder / PLAN_FILE).exists():
+        plan = msgspec.msgpack.decode((folder / PLAN_FILE).read_bytes(), type=RunPlan)
+    elif study := replanned(read_manifest(folder) or {}):
+        width = next((len(row) for key in finished for row in stored_result(folder, key).rows), 0)
+        plan = RunPlan(former_columns(study.columns, width), study.points)
+    else:
+        return None
+    rows = list(result_rows(plan, folder, finished))
+    return arrow_table(rows, schema_of(plan)).to_pandas() if rows else None
+
+
+def _limited_rows(folder: Path) -> Iterator[dict[str, Any]]:
+    """Yield a row per run, or per run and client site."""
+    results = read_results(folder)
+    columns = list(results.columns)
+    keys = [key for key in dict.fromkeys((*columns[: columns.index("protocol")], "site", "fault")) if key in columns]
+    for cells in results.itertuples(index=False, name=None):
+        row = dict(zip(columns, cells, strict=True))
+        if row.get("site") != "ALL" and row.get("metric", "execute") == "execute":
+            row["where"] = f"{format_point({key: row[key] for key in keys})}, seed {row['seed']}"
+            if "elections" in row:  # an empty time means that no leader was elected
+                row |= {"count": row["elections"]} | {name: math.inf for name in TIMES if math.isnan(row[name])}
+            yield row
+
+
+MEASUREMENTS: Final = Measurements(metrics_of((ELECTIONS, BY_SITE, FAILOVER, THROUGHPUT)), _limited_rows)

@@ -1,0 +1,52 @@
+"""The tables of a throughput search, and the names in their cells."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from consensus_bench.experiments.metrics.definition import RATE, Metric
+from consensus_bench.experiments.runs.limits import Measurements
+from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
+from consensus_bench.experiments.runs.tables import read_csv
+
+CPU: Final = RESOURCES_THAT_LIMIT["cpu"]
+NETWORK: Final = RESOURCES_THAT_LIMIT["network_card"]
+DISK: Final = RESOURCES_THAT_LIMIT["disk_bandwidth"]
+
+
+class Cost(msgspec.Struct, frozen=True):
+    """The bottleneck's capacity and cost per operation. docs/output.md describes the fields, which are columns."""
+
+    bottleneck_us_per_op: float | None = None
+    message_us_per_op: float | None = None
+    messages_per_op: float | None = None
+    bytes_per_op: float | None = None
+    fills_tcp_window: int | None = None
+    in_flight_limit: float | None = None
+    at_leader: int | None = None
+    bottleneck_mbps: float | None = None
+    bottleneck_link_mbps: float | None = None
+    bottleneck_window_kb: float | None = None
+    link_bytes_per_op: float | None = None
+    link_rtt_ms: float | None = None
+
+
+BUSY: Final = 0.9
+"""If the backlog grows while all utilizations are below this, the limit lies in the protocol."""
+UNEXPLAINED: Final = "unexplained"
+ONE_KEY: Final = "hot key"
+LATENCY_TARGET: Final = "latency target"
+NOT_SATURATED: Final = "not saturated"
+NO_LOAD: Final = "no load sustained"
+HIGH_LOAD: Final = 0.85
+"""The share of the maximum at which ``throughput`` prints the latency."""
+HIGH_LOAD_OPERATIONS: Final = 10_000
+"""There, the tail comes from a few long busy periods, which a shorter run usually lacks."""
+CAUSE: Final = (*Cost.__struct_fields__, "successor", "unserved_sites", "unserved_cause")
+SITE_SEPARATOR: Final = "|"
+MEASUREMENTS: Final = Measurements(
+    {"max_throughput_ops": RATE, "cpu_us_per_op": Metric("µs", "lower")},
+    lambda folder: read_csv(folder / "throughput.csv"),
+)
