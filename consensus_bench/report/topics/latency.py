@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.estimates import NOT_MEASURED
+from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 from consensus_bench.report.topics.availability import availability_row, is_degraded
 from consensus_bench.report.topics.latency_doubts import latency_doubts, widened
@@ -42,8 +42,9 @@ def latency_topic(runs: LatencyRuns) -> Topic:
     deciding = [0]
 
     availability = availability_row(runs)
-    if is_degraded(runs) or any(runs.most(name, "leader_changes") > 0 for name in runs.protocols):
+    if any(share.value < FULL_AVAILABILITY for (share,) in availability.cells.values()):
         deciding.append(len(rows))
+    if deciding[1:] or is_degraded(runs) or any(runs.most(name, "leader_changes") > 0 for name in runs.protocols):
         rows.append(availability)
         by_site += [availability_row(runs, site) for site in runs.sites]
     return Topic(
@@ -71,11 +72,8 @@ def latency_row(runs: LatencyRuns, kind: str = "", site: str = ALL_SITES) -> Row
 
 
 def commit_row(runs: LatencyRuns, site: str = ALL_SITES) -> Row:
-    """Return the commit latency. It is not ranked, because no client sees it. A read need not be committed."""
-    kind = "write" if runs.kinds else ""
-    cells = {name: _mean_and_p99(runs, name, kind, site, "commit") for name in runs.protocols}
-    if runs.manifest.workload.reads == 1:
-        cells = dict.fromkeys(cells, (NOT_MEASURED, NOT_MEASURED))
+    """Return the commit latency. It is not ranked, because no client sees it."""
+    cells = {name: _mean_and_p99(runs, name, "", site, "commit") for name in runs.protocols}
     measures = (replace(MEAN, better=""), replace(P99, better=""))
     return Row(condition=COMMIT, label="commit only", measures=measures, cells=cells, site=site)
 

@@ -30,4 +30,11 @@ MANIFEST = Manifest(
 )
 def test_the_caveat(fault, winner, is_stated):
     decision = Decision(kind="win", tiers=((winner,), tuple(name for name in MANIFEST.protocols if name != winner)))
-    assert bool(leader_disk_caveats(MANIFEST, decision, [msgspec.to_builtins(parse_fault(fault))])) == is_stated
+    assert (
+        bool(
+            leader_disk_caveats(
+                MANIFEST, (*decision.tiers, MANIFEST.protocols)[0], [msgspec.to_builtins(parse_fault(fault))]
+            )
+        )
+        == is_stated
+    )

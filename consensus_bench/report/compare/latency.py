@@ -1,0 +1,121 @@
+"""A comparison's topics on latency: the one that it prints, and those that only its report shows."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from consensus_bench.contract.text import joined
+from consensus_bench.folder.comparison import HEAVY_LOAD
+from consensus_bench.report.answers.real_code import latency_caveats, leader_disk_caveats
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.notes import as_notes
+from consensus_bench.report.compare.circumstances import circumstances, without_timeouts
+from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
+from consensus_bench.report.compare.rough_tails import with_rough_tails
+from consensus_bench.report.compare.runs import latency_runs
+from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
+from consensus_bench.report.model import Row, Topic
+from consensus_bench.report.ranking import verdict
+from consensus_bench.report.topics.availability import AVAILABILITY, availability_row
+from consensus_bench.report.topics.latency import P99, commit_row, latency_topic, median_row
+from consensus_bench.report.topics.latency_notes import latency_notes, seed_questions
+from consensus_bench.report.topics.latency_parts import Causes
+from consensus_bench.report.topics.workloads import other_workload_rows
+
+
+@remembered
+def causes_of(run: ComparisonFolder) -> Causes:
+    """Return the recorded parts of the run's latencies."""
+    return Causes(run.causes, run.recorded)
+
+
+@remembered
+def _of_main_runs(run: ComparisonFolder) -> Topic:
+    topic = latency_topic(latency_runs(run))
+    return replace(topic, rows=tuple(with_rough_tails(run, row) for row in topic.rows))
+
+
+@remembered
+def _of_other_workloads(run: ComparisonFolder) -> list[Row]:
+    return other_workload_rows(run.workloads, latency_runs(run))
+
+
+@remembered
+def printed_latency(run: ComparisonFolder) -> Topic:
+    """Return the first topic of the scorecard. The summary must not be empty.
+
+    The scenario's own row has its parts. A row with another verdict says how much of it is due to conflicts.
+    """
+    topic = _of_main_runs(run)
+    causes = causes_of(run)
+    own, *others = (*topic.rows, *_of_other_workloads(run))
+    winners = verdict(topic.deciding_rows).winners
+    differing = [row for row in others if row.condition != AVAILABILITY and verdict([row]).winners != winners]
+
+    medians = [median_row(latency_runs(run))] if len(topic.deciding) > 1 else []
+    rows = [replace(own, details=(*own.details, *medians, *without_timeouts(run), *causes.parts(own)))]
+    rows += [replace(row, details=causes.conflicts(row)) if row in differing else row for row in others]
+    listed = [index for index, row in enumerate(rows) if index and row.condition not in (AVAILABILITY, HEAVY_LOAD)]
+    return replace(
+        topic, rows=tuple(rows), listed=tuple(listed), by_site=(), notes=tuple(_notes(run, topic, differing))
+    )
+
+
+def _notes(run: ComparisonFolder, topic: Topic, differing: Sequence[Row]) -> Iterator[str]:
+    manifest = run.recorded
+    others = _of_other_workloads(run)
+    leaderless = [display_name(name) for name in topic.protocols if name in manifest.leaderless]
+    if 0 < len(leaderless) < len(topic.protocols) and manifest.workload.reads < 1:
+        verb = "has" if len(leaderless) == 1 else "have"
+        yield f"{joined(leaderless)} {verb} no leader, which saves a trip, but writes can wait for each other."
+
+    yield from dict.fromkeys([*latency_notes(latency_runs(run), topic.deciding_rows), *circumstances(run)])
+    for row in others:
+        if row in differing:
+            yield from seed_questions([row], row.phrase)
+    parts = {f'The row "{row.label}" was': deviations_of(run, row.condition) for row in (topic.rows[0], *others)}
+    yield from deviation_notes(parts)
+
+    found = verdict(topic.deciding_rows)
+    winners = [*found.winners, *(name for row in differing for name in verdict([row]).winners)]
+    on_disks = leader_disk_caveats(manifest, found.front, manifest.scenario.faults)
+    yield from as_notes([*latency_caveats(manifest, winners), *on_disks], "caveat")
+
+
+@remembered
+def workload_rows(run: ComparisonFolder) -> list[Row]:
+    """Return the mean and the p99 under each workload, the scenario's first. The details are the mean's parts."""
+    if not len(run.summary):
+        return []
+    rows = [row for row in (*_of_main_runs(run).rows, *_of_other_workloads(run)) if row.condition != AVAILABILITY]
+    return [replace(row, details=causes_of(run).parts(row)) for row in rows]
+
+
+@remembered
+def tail_rows(run: ComparisonFolder) -> list[Row]:
+    """Return the p99 alone under each workload, with its parts. It is not ranked without the mean."""
+    rows = []
+    for row in workload_rows(run):
+        if P99 in row.measures:
+            tail = replace(row, measures=(replace(P99, better=""),), cells={n: own[1:] for n, own in row.cells.items()})
+            rows.append(replace(tail, details=causes_of(run).parts(tail)))
+    return rows
+
+
+@remembered
+def site_rows(run: ComparisonFolder) -> list[Row]:
+    """Return each site's latency, also of its reads and writes, and any loss of availability there."""
+    return [with_rough_tails(run, row) for row in _of_main_runs(run).by_site]
+
+
+def other_latency_topics(run: ComparisonFolder) -> list[Topic]:
+    """Return the numbers on latency that the first screen does not have."""
+    if not len(run.summary):
+        return []
+    runs = latency_runs(run)
+    rows = (*workload_rows(run), *tail_rows(run), commit_row(runs), median_row(runs), availability_row(runs))
+    by_site = (*site_rows(run), *(commit_row(runs, site) for site in runs.sites))
+    return [Topic(metric="latency", rows=rows, deciding=(), by_site=by_site)]

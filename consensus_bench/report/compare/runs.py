@@ -1,0 +1,79 @@
+"""Joins a comparison's summary with what its other tables say about each run, as a study stores it."""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
+from consensus_bench.experiments.metrics.treatment import load_start_s
+from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
+from consensus_bench.report.common.outcomes.verdicts import injected_rows
+from consensus_bench.report.common.setup.groups import has_several_groups, longest_waits_ms
+from consensus_bench.report.compare.samples.too_fast import too_fast
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
+from consensus_bench.report.topics.latency_runs import LatencyRuns
+from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
+
+_SITE_OF_RUN: Final = ["protocol", "seed", "site"]
+
+
+@remembered
+def latency_runs(run: ComparisonFolder) -> LatencyRuns:
+    """Return the runs of the scenario's own workload. The summary must not be empty."""
+    rows = run.summary.merge(run.outages[[*_SITE_OF_RUN, "outage_ms"]], how="left", on=_SITE_OF_RUN)
+    rows[BELOW_BOUND_COLUMN] = rows["protocol"].isin(too_fast(run))
+    rows["leader_changes"] = rows["protocol"].map(scorecard_column(run, "leader_changes"))
+    rows["falls_behind"] = _falls_behind(run, rows)
+    rows["outage_ms"] = rows["outage_ms"].mask(_never_recovers(run, rows), math.inf)
+    if len(run.faults):
+        rows["injected_faults"] = _injected_faults(run, rows)
+    if has_several_groups(run.recorded):
+        waits_ms = longest_waits_ms(run.operations) if len(run.operations) else {}
+        rows["longest_wait_ms"] = rows["protocol"].map(waits_ms)
+    return LatencyRuns(rows, run.recorded)
+
+
+def scorecard_column(run: ComparisonFolder, name: str) -> Series:
+    """Return a column of ``scorecard.csv`` by protocol. It is NaN if the folder lacks it."""
+    return run.by_protocol(run.scorecard.reindex(columns=["protocol", name]))[name]
+
+
+def _falls_behind(run: ComparisonFolder, rows: Frame) -> list[bool]:
+    replicas = run.resources.reindex(columns=["protocol", "site", "falls_behind"]).query("falls_behind == 1")
+    behind = {*zip(replicas["protocol"], replicas["site"], strict=True)}
+    return [key in behind for key in zip(rows["protocol"], rows["site"], strict=True)]
+
+
+def _injected_faults(run: ComparisonFolder, rows: Frame) -> list[str]:
+    """Faults that the scenario does not list count by their kind."""
+    scenario = run.recorded.scenario
+    workload = run.recorded.workload
+    listed = [fault_line(parse_fault(fault)) for fault in scenario.faults]
+    faults = injected_rows(run.faults, load_start_s(workload.keys, workload.rate, scenario.warmup))
+    faults = faults.assign(fault=faults["fault"].where(faults["fault"].isin(listed), faults["kind"]))
+    by_run = faults.groupby(["protocol", "seed"])["fault"].agg("; ".join).to_dict()
+    return [by_run.get(key, "") for key in zip(rows["protocol"], rows["seed"], strict=True)]
+
+
+def _never_recovers(run: ComparisonFolder, rows: Frame) -> list[bool]:
+    """Mark the rows whose clients wait in vain from before the end of the load onwards, with any seed."""
+    if not len(run.operations) or not rows["unanswered"].any():
+        return [False] * len(rows)
+    down = {(protocol, "ALL") for protocol, _ in _down(run, ["seed"])}
+    down |= {(protocol, site) for protocol, _, site in _down(run, ["seed", "site"])}
+    return [key in down for key in zip(rows["protocol"], rows["site"], strict=True)]
+
+
+def _down(run: ComparisonFolder, by: list[str]) -> list[tuple[str, ...]]:
+    """If a group of clients had a response in the load's last second, its last request must never get one."""
+    operations = run.operations
+    waits = operations["answered_ns"].isna() & operations.reindex(columns=["given_up_ns"])["given_up_ns"].isna()
+    groups = operations.assign(waits=waits).sort_values("due_ns").groupby(["protocol", *by], observed=True)
+    quiet_ns = run.recorded.scenario.duration * NS_PER_S - groups["answered_ns"].max().fillna(0)
+    is_long_quiet = groups["waits"].any() & (quiet_ns > OUTAGE_MS * NS_PER_MS)
+    is_down = is_long_quiet | (groups["waits"].last() & (quiet_ns > 0))
+    return list(is_down.index[is_down.to_numpy(bool)])
