@@ -106,7 +106,7 @@ def estimated_topic(
 
     position = 0 if _unable_to_batch(searches, manifest) else len(rows) - 1
     deciding = rows[position]
-    found = maxima(_with_options(searches)[deciding.condition], manifest.protocols)
+    found = maxima(with_options(searches)[deciding.condition], manifest.protocols)
     details = (*range_details(deciding), *limit_details(found, manifest, ESTIMATED, is_brief=True))
     rows[position] = replace(deciding, details=details)
 
@@ -134,8 +134,12 @@ def option_rows(searches: Frame, manifest: Manifest, early: Collection[str] = ()
     """Return a comparison's estimates by their ``OPTIONS``. Only "configured" is there if no others were tried."""
     stale = with_local_reads(manifest, manifest.protocols)
     is_untuned = "low_ops" not in searches or manifest.settings.get("method") == 1
+    tried = with_options(searches)
+    if len(tried["configured"]) == len(searches):
+        tried = {"configured": searches}
+
     rows = {}
-    for options, own in _with_options(searches).items():
+    for options, own in tried.items():
         found = maxima(own, manifest.protocols)
         cells = _estimates(found)
         if is_untuned:
@@ -216,17 +220,13 @@ def _unable_to_batch(searches: Frame, manifest: Manifest) -> list[str]:
 # Options
 
 
-def _with_options(searches: Frame) -> dict[str, Frame]:
+def with_options(searches: Frame) -> dict[str, Frame]:
     """Return the searches with each set of options. One without thrifty quorums stands in for one with them."""
-    own = configured(searches)
-    if len(own) == len(searches):
-        return {"configured": own}
-
     variant = searches["variant"]
     by_variant = {name: searches[variant == name] for name in _VARIANTS_WITH_ROWS}
     has_thrifty = searches["protocol"].isin(by_variant["thrifty"]["protocol"])
     by_variant["thrifty"] = searches[(variant == "thrifty") | ((variant == "unbatched") & ~has_thrifty)]
-    return {"configured": own, **by_variant, "best": searches}
+    return {"configured": configured(searches), "best": searches, **by_variant}
 
 
 def _words(options: str, found: Mapping[str, Maximum], manifest: Manifest) -> tuple[str, str]:

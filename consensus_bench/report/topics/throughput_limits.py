@@ -43,11 +43,12 @@ def range_details(row: Row) -> Iterator[Row]:
 
 def limit_details(found: _Maxima, manifest: Manifest, rate: Measure, *, is_brief: bool = False) -> list[Row | Facts]:
     """Return the details that apply to any of the protocols. A load is printed like the ``rate``."""
-    city = Places(manifest).city
+    is_even = is_brief and not manifest.loads  # chance then picks the busiest of equal replicas
+    city = (lambda _: "replica") if is_even else Places(manifest).city
     operation = "operation" if manifest.workload.reads else "write"
     details: list[Row | Facts] = [
         Facts("limited by", {name: _bottleneck(each) for name, each in found.items()}),
-        Facts("at", {name: "the leader" if each.cost.at_leader else city(each.site) for name, each in found.items()}),
+        Facts("at", {name: _place(each, city) for name, each in found.items()}),
         *_cpu_times(found, operation, is_brief=is_brief),
         *(row for row in _costs(found, operation) if not (is_brief and row.measures[0].key == "messages_per_op")),
     ]
@@ -60,6 +61,12 @@ def _bottleneck(found: Maximum) -> str:
     if found.resource == NETWORK and found.cost.fills_tcp_window:
         return f"{NETWORK}, TCP window"
     return "" if found.resource == NO_LOAD else found.resource
+
+
+def _place(found: Maximum, named: Callable[[str], str]) -> str:
+    if found.cost.at_leader:
+        return "leader"
+    return named(found.site) if found.site else ""
 
 
 def _cpu_times(found: _Maxima, operation: str, *, is_brief: bool) -> Iterator[Row]:
