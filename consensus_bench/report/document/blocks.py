@@ -128,6 +128,17 @@ def walk(blocks: Iterable[Block | Part]) -> Iterator[Block]:
             yield from block.stills
 
 
+def tables_in(blocks: Iterable[Block | Part]) -> list[Table]:
+    """List a document's tables, also the folded ones."""
+    return [block for block in walk(blocks) if isinstance(block, Table)]
+
+
+def texts_in(blocks: Iterable[Block | Part]) -> list[str]:
+    """List a document's paragraphs and notes, also the folded ones."""
+    found = (block.text if isinstance(block, Text) else block for block in walk(blocks))
+    return [text for text in found if isinstance(text, str) and text]
+
+
 def figure_names(blocks: Iterable[Block | Part]) -> list[str]:
     """List the figures that a document shows, each once."""
     return [*dict.fromkeys(block.name for block in walk(blocks) if isinstance(block, Figure))]
@@ -164,5 +175,5 @@ def _has_content(block: Block, drawn: set[str]) -> bool:
         case Columns():
             return bool(block.parts)
         case Player():
-            return bool(block.html)
+            return bool(block.html or block.stills)
     return bool(block)

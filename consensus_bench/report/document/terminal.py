@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.report.common.formatting import filled
 from consensus_bench.report.common.notes import Note
-from consensus_bench.report.document.blocks import BEST, Block, Columns, Headline, Table, Text, with_content
+from consensus_bench.report.document.blocks import BEST, Block, Columns, Headline, Part, Table, Text, with_content
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -41,6 +41,13 @@ def print_document(blocks: Iterable[Block], console: Console) -> None:
                 _print_text(block, console)
             if following:
                 console.print()
+
+
+def print_part(part: Part, console: Console) -> None:
+    """Print a part's blocks, and end with an empty line."""
+    print_document(part.blocks, console)
+    if isinstance([None, *_printable(with_content(part.blocks))][-1], Text | Note):
+        console.print()
 
 
 def document_text(blocks: Iterable[Block], width: int = WIDTH) -> str:
@@ -81,7 +88,7 @@ def _continues(group: Sequence[Block], block: Block) -> bool:
 
 def _print_text(block: Block, console: Console) -> None:
     if isinstance(block, Text) and block.style == "command":
-        console.print(_INDENT + block.text, markup=False, highlight=False, soft_wrap=True)
+        console.print(2 * _INDENT + block.text, markup=False, highlight=False, soft_wrap=True)
     else:
         print_lines([block.text if isinstance(block, Text) else str(block)], console, text_width(console))
 
@@ -181,6 +188,13 @@ def table_grid(table: Table) -> Grid:
         indent = len(label) - len(label.plain.lstrip(" "))  # as padding, it also applies to a wrapped line
         grid.add_row(Padding(label[indent:], (0, 0, 0, indent)) if indent else label, *values)
     return grid
+
+
+def print_paragraphs(paragraphs: Iterable[str], console: Console) -> None:
+    """Print the paragraphs that are not empty at the console's width, and then an empty line."""
+    if shown := [*filter(None, paragraphs)]:
+        print_lines(shown, console, text_width(console))
+        console.print()
 
 
 def text_width(console: Console) -> int:

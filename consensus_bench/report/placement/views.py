@@ -8,16 +8,29 @@ from msgspec.structs import replace
 
 from consensus_bench.folder.plan.results import Plan
 from consensus_bench.folder.plan.system_settings import SystemSettings
-from consensus_bench.report.common.pages.page import Section
+from consensus_bench.report.document.blocks import (
+    Block,
+    Figure,
+    Fold,
+    Part,
+    Text,
+    method,
+    paragraphs,
+    tables_in,
+    texts_in,
+    with_content,
+)
 from consensus_bench.report.placement.answer import (
-    alternative_section,
-    answer_section,
+    advice_blocks,
+    advice_line,
+    alternative_blocks,
     downtime_sentence,
     places_of,
 )
 from consensus_bench.report.placement.names import preferred_leaders
+from consensus_bench.report.placement.notes import plan_notes
 from consensus_bench.report.placement.system import settings_notes, shown_settings, shown_system, system_sections
-from consensus_bench.report.placement.text import details
+from consensus_bench.report.placement.text import details, latency_section
 from consensus_bench.topology.placement import Deployment
 
 
@@ -25,19 +38,19 @@ class View(NamedTuple):
     """The parts of the page that depend on the deployment, whose cities are ``places``."""
 
     places: str
-    answer: Section
+    answer: list[Block]
     system: SystemSettings | None
     """The settings that stand beside the map, above ``remarks``."""
     remarks: list[str]
-    sections: list[Section]
-    collapsed: list[Section]
+    sections: list[Part]
+    collapsed: list[Part]
     settings: list[SystemSettings]
     leaders: str
 
 
 def advised_view(plan: Plan) -> View:
     """The view with which the page opens. Only it has the full simulations."""
-    return _view(plan, answer_section(plan), system_sections(plan), details(plan))
+    return _view(plan, advice_blocks(plan), system_sections(plan), details(plan))
 
 
 def alternative_view(plan: Plan, deployment: Deployment) -> View:
@@ -46,10 +59,35 @@ def alternative_view(plan: Plan, deployment: Deployment) -> View:
     others = details(own)
     downtime = [replace(each, title="Downtime") for each in others if each.key == "downtime"]
     others = [each for each in others if each.key != "downtime"]
-    return _view(own, alternative_section(plan, deployment), [*downtime, *system_sections(own)], others)
+    return _view(own, alternative_blocks(plan, deployment), [*downtime, *system_sections(own)], others)
 
 
-def _view(plan: Plan, answer: Section, main: list[Section], others: list[Section]) -> View:
+def notebook_blocks(plan: Plan) -> list[Block]:
+    """The advice, its notes, the ranking and the map, above a fold for each other table."""
+    advice = advice_line(plan, plan.advised)
+    system = shown_system(plan)
+    if system:
+        advice += f" For {system.system}, in the {system.where}:"
+    notes = plan_notes(plan)
+    ranking = latency_section(plan)
+    parts = [*system_sections(plan), *details(plan)]
+    return [
+        *(note for note in notes if note.kind == "warning"),
+        Text(advice, "lead"),
+        *paragraphs(system.lines if system else (), "command"),
+        *(replace(table, caption=ranking.title) for table in tables_in([ranking])),
+        Figure("map"),
+        *(note for note in notes if note.kind != "warning"),
+        *(Fold(part.title, tables_in([part])) for part in parts),
+        method(text for text in texts_in([ranking, *parts]) if text not in notes),
+    ]
+
+
+def _pruned(parts: list[Part]) -> list[Part]:
+    return [replace(part, blocks=with_content(part.blocks)) for part in parts]
+
+
+def _view(plan: Plan, answer: list[Block], main: list[Part], others: list[Part]) -> View:
     system = shown_system(plan)
     downtime = [downtime_sentence(system)] if system and system.downtime else []
     return View(
@@ -57,8 +95,8 @@ def _view(plan: Plan, answer: Section, main: list[Section], others: list[Section
         answer=answer,
         system=system,
         remarks=[*downtime, *settings_notes(plan)],
-        sections=[*main, *(each for each in others if each.key == "limits")],
-        collapsed=[each for each in others if each.key != "limits"],
+        sections=_pruned([*main, *(each for each in others if each.key == "limits")]),
+        collapsed=_pruned([each for each in others if each.key != "limits"]),
         settings=shown_settings(plan),
         leaders=preferred_leaders(plan.topology, plan.led) if plan.led else "",
     )

@@ -13,9 +13,7 @@ from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.throughput.search import NOT_SATURATED
-from consensus_bench.experiments.throughput.sweep import CPU, HIGH_LOAD_OPERATIONS
-from consensus_bench.folder.throughput import CPU, HIGH_LOAD
+from consensus_bench.folder.throughput import CPU, HIGH_LOAD, HIGH_LOAD_OPERATIONS, NOT_SATURATED
 from consensus_bench.report.common.formatting import number
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import Named, named_bottleneck
