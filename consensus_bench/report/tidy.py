@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import csv
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from statistics import stdev
 from typing import Any, Final
 
+from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Estimate, Row, Topic
 
@@ -39,10 +39,7 @@ def tidy_frame(topics: Iterable[Topic]) -> Frame:
 def write_tidy(topics: Iterable[Topic], path: Path) -> None:
     """Write ``tidy_rows`` as a CSV file."""
     rows = tidy_rows(topics)
-    with path.open("w", encoding="utf-8", newline="") as file:
-        writer = csv.DictWriter(file, _columns(rows), lineterminator="\n")
-        writer.writeheader()
-        writer.writerows(rows)
+    write_csv(path, _columns(rows), ([*row.values()] for row in rows))
 
 
 def _columns(rows: list[dict[str, Any]]) -> list[str]:
@@ -68,13 +65,9 @@ def _numbers(estimate: Estimate) -> dict[str, float | None]:
     values = [*map(float, estimate.by_seed.values())]
     has_spread = len(values) > 1 and all(map(math.isfinite, values))
     return {
-        "value": _short(estimate.value),
-        "low": _short(estimate.low) if math.isfinite(estimate.low) else None,
-        "high": _short(estimate.high) if math.isfinite(estimate.high) else None,
+        "value": float(estimate.value),
+        "low": float(estimate.low) if math.isfinite(estimate.low) else None,
+        "high": float(estimate.high) if math.isfinite(estimate.high) else None,
         "seeds": len(values) or None,
-        "sd": _short(stdev(values)) if has_spread else None,
+        "sd": stdev(values) if has_spread else None,
     }
-
-
-def _short(value: float) -> float:
-    return float(f"{value:.8g}")

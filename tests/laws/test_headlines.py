@@ -1,0 +1,60 @@
+"""Every number of a headline stands in its table, whatever the estimates."""
+
+import math
+import re
+from pathlib import Path
+
+import pytest
+from example_topics import DOWNTIME, MEAN, P99, near, row, topic
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+import consensus_bench
+from consensus_bench.report.document.headline import headline
+from consensus_bench.report.document.table import topic_table
+from consensus_bench.report.document.winners import verdicts_as_data
+from consensus_bench.report.study.sections import StudyReport
+
+RESULTS = Path(__file__).parents[2] / "results"
+NUMBER = re.compile(r"\d[\d,.]*\d|\d")
+
+values = st.sampled_from([0, 0.83, 80, 97, 100, 103, 160, 1255, math.inf, math.nan])
+plain = st.builds(near, values, st.sampled_from([0, 0.02, 0.3]))
+estimates = plain | plain.map(lambda each: replace(each, is_rough=True).doubted("it stalls", high=math.inf))
+
+
+@st.composite
+def topics(draw):
+    protocols = "abcde"[: draw(st.integers(1, 5))]
+    rows = []
+    for label in ["own", "25 % conflicts", "4,000 ops/s"][: draw(st.integers(1, 3))]:
+        measures = draw(st.sampled_from([(MEAN, P99), (DOWNTIME,), (DOWNTIME, replace(P99, better=""))]))
+        present = protocols[: draw(st.sampled_from([5, 5, 5, 2]))]
+        rows.append(row(label, measures, **{name: [draw(estimates) for _ in measures] for name in present}))
+    return topic(*rows, deciding=draw(st.sampled_from([(), (0,), tuple(range(len(rows)))])))
+
+
+def check(each):
+    said = headline(each)
+    table = topic_table(each)
+    shown = {number for cells in (table.columns, *table.rows) for cell in cells for number in NUMBER.findall(cell)}
+    assert said.text
+    assert {*NUMBER.findall(" ".join([said.text, *said.details]))} <= shown, said
+
+
+@pytest.mark.slow
+@settings(derandomize=True, max_examples=300, deadline=None)
+@given(topics())
+def test_a_headline_quotes_only_its_table(each):
+    check(each)
+    assert verdicts_as_data(each)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["reference", "failover/leader", "break-even"])
+def test_so_do_the_headlines_of_stored_runs(name):
+    run = StudyReport(RESULTS / name) if (RESULTS / name / "results").is_dir() else consensus_bench.load(RESULTS / name)
+    assert run.topics
+    for each in run.topics:
+        check(each)

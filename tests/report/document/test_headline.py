@@ -1,0 +1,74 @@
+"""A headline states the verdict of its topic's rows."""
+
+import math
+
+import pytest
+from example_topics import DOWNTIME, MEAN, near, row, topic
+
+from consensus_bench.report.document.headline import headline
+
+STUCK = near(90).doubted("the load is not sustained", high=math.inf)
+
+
+def said(*rows, **fields):
+    found = headline(topic(*rows, **fields))
+    return " ".join([found.text, *found.details])
+
+
+@pytest.mark.parametrize(
+    ("cells", "expected"),
+    [
+        (
+            {"a": (111, 187), "b": (166, 288), "c": (166, 288)},
+            "a is fastest: its mean is 111 ms, against 166 ms for the others.",
+        ),
+        (
+            {"a": (166, 288), "b": (111, 187), "c": (112, 187)},
+            "b and c are fastest: their mean is 111 to 112 ms, against 166 ms for a.",
+        ),
+        (
+            {"a": (100, 200), "b": (101, 300)},
+            "a wins by the p99: its p99 is 200 ms, against 300 ms for b. The mean is 100 ms for a and 101 ms for b.",
+        ),
+        (
+            {"a": (114, 358), "b": (166, 288)},
+            "A trade-off: the mean favours a; the p99 favours b. "
+            "The mean is 114 ms for a and 166 ms for b. The p99 is 288 ms for b and 358 ms for a.",
+        ),
+        ({"a": (166, 288), "b": (166, 288)}, "The protocols tie: the mean is 166 ms for both."),
+        (
+            {"a": (near(100, 0.5), near(200, 0.5)), "b": (near(130, 0.5), near(260, 0.5))},
+            "The order is unclear: the mean is 100 ms for a and 130 ms for b.",
+        ),
+        (
+            {"a": (STUCK, STUCK), "b": (120, 200), "c": (160, 300)},
+            "No protocol clearly beats all others: the mean is 90 ms for a, 120 ms for b and 160 ms for c. "
+            "b beats c. Under a, the load is not sustained.",
+        ),
+        ({"a": (166, 288)}, "Under a, the mean is 166 ms and the p99 288 ms."),
+    ],
+)
+def test_each_kind_of_verdict_quotes_the_same_measure_of_every_protocol(cells, expected):
+    assert said(row(**cells)) == expected
+
+
+def test_a_slower_third_protocol_leaves_a_trade_off_as_it_is():
+    two = {"a": (114, 358), "b": (166, 288)}
+    assert headline(topic(row(**two, c=(400, 900)))).text == headline(topic(row(**two))).text
+
+
+def test_only_the_rows_with_another_verdict_are_named():
+    rows = [
+        row(a=(100, 200), b=(150, 300)),
+        row("reads", a=(50, 100), b=(150, 300)),
+        row("load", a=(100, 400), b=(150, 300)),
+        row("conflicts", a=(200, 400), b=(150, 300)),
+    ]
+    assert headline(topic(*rows)).details == ("With conflicts, b wins.", "With load, there is a trade-off.")
+
+
+def test_rows_that_decide_together_are_all_quoted():
+    downtime = row(measures=(DOWNTIME,), a=(0,), b=(1800,))
+    text = said(downtime, row("the fault", measures=(MEAN,), a=(215,), b=(1255,)), deciding=(0, 1))
+    assert "downtime is zero, against 1.8 s for b." in text
+    assert "215 ms for a and 1,255 ms for b" in text
