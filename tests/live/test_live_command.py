@@ -34,6 +34,7 @@ from consensus_bench.live.experiment import _command, run_live
 from consensus_bench.live.scenario import prepare_live
 from consensus_bench.live.wire import Counters
 from consensus_bench.report.common.pages.live_notes import busy_warning
+from consensus_bench.report.document.blocks import tables_in, texts_in
 from consensus_bench.report.live import live_sections, median_text
 
 SMALL = ["--sites", "us-east-1:3", "--zone-rtt", "20", "--clients", "1", "--warmup", "0.1"]
@@ -137,7 +138,7 @@ def test_the_folder_records_etcds_errors_and_its_binary(tmp_path, monkeypatch):
     invoke("live", *SMALL, *flags)
     run = consensus_bench.load(tmp_path / "out")
     assert shlex.split(run.manifest["command"])[-2:] == ["--etcd", str(etcd)]
-    assert live_sections(run.folder, run.manifest)[0].tables[-1].rows == [["etcd", "<b>leader changed", "3"]]
+    assert tables_in(live_sections(run.folder, run.manifest))[-1].rows == [["etcd", "<b>leader changed", "3"]]
     assert "<b>leader" not in (run.folder / "report.html").read_text()
 
 
@@ -193,7 +194,7 @@ def test_output_compares_simulated_with_measured_and_warns_of_a_busy_host(tmp_pa
     assert [float(row["measured_ms"]) for row in rows] == pytest.approx(list(measured))
     assert float(rows[1]["deviation"]) == pytest.approx(20 / measured.iloc[1] - 1, abs=1e-5)
     (section,) = live_sections(tmp_path, run.manifest)
-    assert "busy" in section.text[0]
+    assert "busy" in texts_in([section])[0]
     assert not busy_warning({"live": {"load": {"run": {"busy": False}}}})
     assert run_live(prepare_live(read_toml(tmp_path / "scenario.toml"), {"out": str(tmp_path)})).reused
 
@@ -248,7 +249,7 @@ def test_a_gap_that_a_retry_ended_is_not_shown_as_downtime(tmp_path):
     write_csv(tmp_path / "deviation.csv", COLUMNS, deviations(tmp_path / "simulated", tmp_path / "measured"))
 
     (section,) = live_sections(tmp_path, Manifest.of({"live": {"load": {}}}))
-    assert section.tables[0].rows == [["etcd", "longest gap, all sites", "964", "1,586", "-39.2%"]]
+    assert tables_in([section])[0].rows == [["etcd", "longest gap, all sites", "964", "1,586", "-39.2%"]]
 
 
 def test_fit_ignores_rare_fsync_stalls():

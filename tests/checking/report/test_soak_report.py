@@ -5,6 +5,7 @@ import json
 import pytest
 
 from consensus_bench.checking.report.soak import Soak
+from consensus_bench.report.document.blocks import texts_in
 
 
 @pytest.mark.parametrize(("file", "has_hint"), [("failures/seed-1.toml", True), (None, False)])
@@ -13,4 +14,6 @@ def test_a_violation_names_the_command_that_steps_through_it(file, has_hint, tmp
     violation = {"property": "agreement", "detail": "", "replay": "", "file": file}
     manifest = {"scenario": {"protocol": "raft"}, "summary": {}, "violations": [violation]}
     (tmp_path / "manifest.json").write_text(json.dumps(manifest))
-    assert Soak(tmp_path).summary_section().text[1].endswith(f"consensus-bench view {tmp_path / str(file)}") == has_hint
+    assert (
+        texts_in(Soak(tmp_path).first_screen())[1].endswith(f"consensus-bench view {tmp_path / str(file)}") == has_hint
+    )

@@ -23,6 +23,7 @@ from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.cli import running
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.runs.run_folder import Interrupted
+from consensus_bench.report.document.blocks import texts_in
 
 MINI_RAFT = f"{ROOT / 'docs/examples/mini_raft.py'}:MiniRaft"
 FAILING = {2: ("agreement", 90), 4: ("agreement", 12), 5: ("progress", 4000)}
@@ -254,4 +255,4 @@ def test_the_diagram_is_named_and_the_view_command_runs_as_printed(broken_protoc
     assert invoke(*shlex.split(view)).exit_code == 0
     text = Path("the soak/summary.md").read_text(encoding="utf-8")
     assert view in text and Path(diagram).name in text
-    assert consensus_bench.load("the soak").summary_section().text[1].endswith(view)
+    assert texts_in(consensus_bench.load("the soak").first_screen())[1].endswith(view)
