@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from consensus_bench.experiments.config.run_list import two_digits
-from consensus_bench.experiments.throughput.search import BUSY, ONE_KEY
 from consensus_bench.folder.contention import hot_write_share
+from consensus_bench.folder.throughput import BUSY, ONE_KEY
 from consensus_bench.report.common.outcomes.caveats import saturated, with_local_reads
 from consensus_bench.report.common.setup.presets import saturated_without, searched_with, system_presets
 from consensus_bench.report.compare.plots.charts import load_notes

@@ -11,9 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from consensus_bench.experiments.metrics.intervals import Interval
-from consensus_bench.experiments.throughput.causes import CPU, Cost
-from consensus_bench.experiments.throughput.search import NOT_SATURATED, ONE_KEY
-from consensus_bench.experiments.throughput.tables import SITE_SEPARATOR
+from consensus_bench.folder.throughput import CPU, NOT_SATURATED, ONE_KEY, SITE_SEPARATOR, Cost
 from consensus_bench.report.common.noisy_tails import is_wide
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.model import Estimate

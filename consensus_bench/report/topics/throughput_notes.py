@@ -7,9 +7,8 @@ from typing import Final, TypeAlias
 
 from consensus_bench.contract.text import joined
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.throughput.search import LATENCY_TARGET, NO_LOAD
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
-from consensus_bench.folder.throughput import UNEXPLAINED
+from consensus_bench.folder.throughput import LATENCY_TARGET, NO_LOAD, UNEXPLAINED
 from consensus_bench.report.answers.real_code import is_best_case_of_epaxos, order_caveats
 from consensus_bench.report.common.formatting import display_name, under_each
 from consensus_bench.report.common.notes import Note, condition
