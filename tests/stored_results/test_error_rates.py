@@ -1,11 +1,14 @@
 """The result ``calibration`` counts what its table says."""
 
 import shutil
+from functools import partial
 from pathlib import Path
 
+import pandas as pd
 import pytest
 
-from consensus_bench.report.winners.throughput import Capacity
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.topics.throughput import searched_topic
 from tools.results import calibration
 from tools.results.pages import ROOT
 
@@ -18,8 +21,9 @@ def test_the_table_matches_its_csv_file(tmp_path):
 
 @pytest.mark.parametrize(("difference", "found"), [(0, 4), (0.1, 4), (0.6, 6)])
 def test_an_outlier_wins_falsely_and_hides_a_difference(difference, found):
-    pool = [Capacity(ops, ops, ops) for ops in (100, 100, 200)]
-    winners = calibration.throughput_winners(pool, 0.05, difference)
+    pool = [pd.DataFrame({"max_throughput_ops": [ops]}) for ops in (100, 100, 200)]
+    build = partial(searched_topic, manifest=Manifest(protocols=["first", "second"]))
+    winners = calibration.throughput_winners(pool, build, difference)
     assert calibration.counted(winners, differ=difference > 0) == {"experiments": 6, "found": found}
 
 

@@ -32,7 +32,7 @@ def _seconds(ms: float) -> str:
 
 IN_TIME: Final = Measure(
     key="in_time_share", name="availability", number=_percent, unit="%", better="higher", least=0, resolution=0.01,
-    alike=0, paired="t",
+    alike=0, paired="t", is_decisive=True,
 )  # fmt: skip
 _GAP: Final = Measure(
     key="outage_ms", name="longest gap", number=_seconds, unit="s", words={0: "none", math.inf: "does not recover"}

@@ -32,7 +32,7 @@ _STALENESS: Final = replace(P99, key="staleness_p99_ms", better="", words={0: "n
 def latency_topic(runs: LatencyRuns) -> Topic:
     """Return the latency of the scenario's workload, of its reads and writes, and any loss of availability.
 
-    The first row decides together with the availability, because latency alone would favour a protocol that rarely
+    A difference in availability decides instead of the first row, because latency would favour a protocol that rarely
     responds.
     """
     own = latency_row(runs)

@@ -128,7 +128,7 @@ def test_a_run_that_is_too_short_decides_nothing():
     assert (outcome(runs), advice(runs)) == ("not ranked", "increase --duration.")
 
 
-@pytest.mark.parametrize(("share", "expected"), [(0.995, ("epaxos",)), (0.9, "trade-off")])
+@pytest.mark.parametrize(("share", "expected"), [(0.995, ("epaxos",)), (0.9, ("raft",))])
 def test_a_lower_availability_denies_a_lead_in_latency(share, expected):
     assert outcome(runs_of(raft=(166, 288), epaxos=(110, 190, {"in_time_share": share}))) == expected
 

@@ -1,0 +1,318 @@
+"""The rows on the maximum throughput, from searches whose answers are known."""
+
+import math
+
+import pandas as pd
+import pytest
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.document.winners import verdicts_as_data
+from consensus_bench.report.model import Facts
+from consensus_bench.report.ranking import duel, verdict
+from consensus_bench.report.tidy import tidy_frame
+from consensus_bench.report.topics.maxima import maxima
+from consensus_bench.report.topics.throughput import estimated_topic, peak_topic, searched_topic
+
+BEST_CASE = {"execution_order": "pairwise", "rules": "sosp13"}
+
+
+def search(protocol, ops, variant="configured", resource="CPU", **columns):
+    return {
+        "protocol": protocol, "seed": 1, "variant": variant, "max_throughput_ops": ops, "low_ops": ops, "high_ops": ops,
+        "bottleneck": resource, "bottleneck_resource": resource, "batch_size": 1 if variant in UNBATCHED else 100,
+        "as_configured": int(variant in ("configured", "unbatched")), **columns,
+    }  # fmt: skip
+
+
+UNBATCHED = ("configured", "unbatched", "thrifty")
+
+
+def inputs(rows, **recorded):
+    protocols = [*dict.fromkeys(row["protocol"] for row in rows)]
+    return pd.DataFrame(rows), Manifest.of({"protocols": protocols, "leaderless": ["epaxos"], **recorded})
+
+
+def searched(*rows, **recorded):
+    return searched_topic(*inputs(rows, **recorded))
+
+
+def estimated(*rows, **recorded):
+    return estimated_topic(*inputs(rows, **recorded))
+
+
+def outcome(topic):
+    [found] = verdicts_as_data(topic)
+    return tuple(found["winners"]) or found["kind"]
+
+
+def numbers(topic):
+    return tidy_frame([topic]).set_index(["measure", "protocol"])["value"].to_dict()
+
+
+def facts(topic):
+    return {each.label: dict(each.cells) for each in topic.deciding_rows[0].details if isinstance(each, Facts)}
+
+
+def variants(protocol, **ops):
+    return [search(protocol, value, variant) for variant, value in ops.items()]
+
+
+# One protocol's cell
+
+
+def test_a_maximum_is_the_mean_of_the_seeds_within_their_ranges():
+    topic = searched(search("raft", 900, low_ops=800), search("raft", 1100, seed=2, high_ops=1300))
+    [row] = tidy_frame([topic]).query("measure == 'max_throughput_ops'").to_dict("records")
+    assert [row[name] for name in ("value", "low", "high", "seeds")] == [1000, 800, 1300, 2]
+    assert row["sd"] == pytest.approx(100 * math.sqrt(2))
+
+
+def test_the_highest_variant_counts_with_its_most_frequent_bottleneck():
+    seeds = [search("raft", 200, "tuned", each, seed=n) for n, each in enumerate(["disk", "network", "network"])]
+    [found] = maxima(pd.DataFrame([search("raft", 100, "unbatched", high_ops=250), *seeds]), ["raft"]).values()
+    assert (found.estimate.value, found.estimate.low, found.estimate.high) == (200, 200, 250)
+    assert (found.variant, found.resource) == ("tuned", "network")
+
+
+def test_a_search_that_did_not_finish_has_no_cell():
+    topic = searched(search("raft", 100), search("epaxos", math.nan))
+    assert (topic.protocols, outcome(topic)) == (["raft"], "not ranked")
+
+
+# Verdicts of a search
+
+
+@pytest.mark.parametrize(
+    ("raft", "epaxos", "expected"),
+    [
+        ({"ops": 1050}, {}, "tie"),
+        ({"ops": 1060}, {}, ("raft",)),
+        ({"ops": 1260}, {"low_ops": 800, "high_ops": 1200}, "uncertain"),  # the loser's highest value counts
+        ({"ops": 1261}, {"low_ops": 800, "high_ops": 1200}, ("raft",)),
+        ({"ops": 2000, "low_ops": 1050}, {}, "uncertain"),  # and the winner's lowest
+        ({"ops": 1000}, {"low_ops": 750}, "tie"),
+        ({"ops": 1000}, {"low_ops": 749}, "uncertain"),
+        ({"ops": 2000, "resource": "not saturated"}, {}, ("raft",)),
+        ({"ops": 500, "resource": "not saturated"}, {}, "not ranked"),
+        ({"ops": 2000, "resource": "not saturated"}, {"resource": "not saturated"}, "not ranked"),
+        ({"ops": 0}, {}, ("epaxos",)),
+        ({"ops": 0}, {"ops": 0}, "not ranked"),
+        ({"ops": 500, "resource": "hot key"}, {"ops": 400}, ("raft",)),  # a search finds that limit exactly
+    ],
+)
+def test_a_lead_must_survive_both_ranges(raft, epaxos, expected):
+    assert outcome(searched(search("raft", **raft), search("epaxos", **{"ops": 1000} | epaxos))) == expected
+
+
+def test_seeds_that_agree_do_not_hide_an_assumed_cost():
+    rows = [search("raft", 1000, seed=n) for n in (1, 2)] + [
+        search("epaxos", 1000, seed=n, high_ops=1500) for n in (1, 2)
+    ]
+    topic = searched(*rows)
+    assert (outcome(topic), numbers(topic)["high_ops", "epaxos"]) == ("uncertain", 1500)
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "expected"),
+    [
+        ([("fir", 2000)], [("oak", 1760)], "not ranked"),
+        ([("fir", 2000)], [("oak", 450)], ("a",)),
+        ([("fir", 2000)], [(None, 1000)], "not ranked"),
+        ([("fir", 2000)], [(None, 900)], ("a",)),
+        ([("fir", 2000), ("oak", 1760)], [("fir", 2000), ("oak", 1760)], "tie"),
+        ([("fir", 2000), ("oak", 1760)], [("fir", 1600), ("oak", 1500)], ("a",)),
+        ([("fir", 2000)] * 3, [("fir", 1760)] * 3, ("a",)),
+    ],
+)
+def test_the_site_of_a_new_leader_wins_nothing(ours, theirs, expected):
+    seeds = [(name, *each) for name, own in (("a", ours), ("b", theirs)) for each in enumerate(own)]
+    topic = searched(*(search(name, ops, seed=seed, successor=site) for name, seed, (site, ops) in seeds))
+    assert outcome(topic) == expected
+    assert all(any(site in note for note in topic.notes) for site, _ in ours)
+
+
+@pytest.mark.parametrize(
+    ("recorded", "expected"),
+    [
+        ({"options": {"raft": {"reads": "local"}}, "workload": {"reads": 0.5}}, "not ranked"),
+        ({"options": {"raft": {"reads": "local"}}}, ("raft",)),
+        ({"options": {name: {"reads": "local"} for name in ("raft", "epaxos")}, "workload": {"reads": 0.5}}, ("raft",)),
+        ({"code": {"hosts": {"epaxos": {}}}}, "not ranked"),
+        ({"code": {"hosts": {"epaxos": {}, "raft": {}}}}, ("raft",)),
+    ],
+)
+def test_stale_reads_and_real_libraries_are_ranked_only_among_their_like(recorded, expected):
+    assert outcome(searched(search("raft", 9000), search("epaxos", 1000), **recorded)) == expected
+
+
+@pytest.mark.parametrize("is_study", [False, True])
+@pytest.mark.parametrize(
+    ("ops", "options", "expected"),
+    [(9000, {}, "not ranked"), (500, {}, ("epaxos",)), (9000, {"raft": {"batch_size": 100}}, ("raft",))],
+)
+def test_a_preset_that_batches_unasked_can_lose_but_not_win(is_study, ops, options, expected):
+    rows = [search("raft", ops, batch_size=100, at_leader=1), search("epaxos", 1000)]
+    searches, manifest = inputs(rows, scenario={"protocols": ["raft=raft-etcd", "epaxos"], "options": options})
+    assert outcome(searched_topic(searches.drop(columns="batch_size") if is_study else searches, manifest)) == expected
+
+
+# Details and notes
+
+
+def test_the_cpu_time_at_the_bottleneck_has_parts_that_add_up():
+    costs = {"bottleneck_us_per_op": 50, "message_us_per_op": 43, "messages_per_op": 6, "at_leader": 1}
+    network = {"bytes_per_op": 61_440, "bottleneck_mbps": 980, "bottleneck_site": "oak", "keep_up_ops": 750}
+    topic = searched(search("raft", 20_000, **costs), search("epaxos", 2000, resource="network", **network))
+    assert numbers(topic) == {
+        ("max_throughput_ops", "raft"): 20_000, ("max_throughput_ops", "epaxos"): 2000,
+        ("bottleneck_us_per_op", "raft"): 50, ("message_us_per_op", "raft"): 43, ("other_us_per_op", "raft"): 7,
+        ("messages_per_op", "raft"): 6, ("bytes_per_op", "epaxos"): 61_440, ("bottleneck_mbps", "epaxos"): 980,
+        ("keep_up_ops", "epaxos"): 750,
+    }  # fmt: skip
+    assert facts(topic) == {
+        "limited by": {"raft": "CPU", "epaxos": "network"},
+        "at": {"raft": "leader", "epaxos": "oak"},
+    }
+
+
+@pytest.mark.parametrize(("ops", "share"), [(1600, 0.8), (1800, None)])
+def test_a_cpu_that_limits_without_being_full_shows_its_utilization(ops, share):
+    topic = searched(search("raft", ops, bottleneck_us_per_op=500))
+    assert numbers(topic).get(("bottleneck_busy_share", "raft")) == share
+
+
+@pytest.mark.parametrize(("ops", "is_idle"), [(0, True), (4, True), (600, False)])
+def test_a_target_keeps_the_maximum_without_it_and_notes_idle_machines(ops, is_idle):
+    row = search("raft", ops, resource="latency target", saturation_ops=700)
+    topic = searched(row, scenario={"slo": {"p99_ms": 300}})
+    assert (numbers(topic)["saturation_ops", "raft"], bool(topic.notes)) == (700, is_idle)
+
+
+@pytest.mark.parametrize(("high_ops", "is_rough"), [(620, False), (630, True)])
+def test_a_wide_range_is_marked_and_shown(high_ops, is_rough):
+    row = search("raft", 600, resource="latency target", low_ops=500, high_ops=high_ops)
+    topic = searched(row, scenario={"slo": {"p99_ms": 250}})
+    assert topic.rows[0].cells["raft"][0].is_rough == (("high_ops", "raft") in numbers(topic)) == is_rough
+
+
+def test_every_unserved_site_is_named_in_a_warning():
+    [note] = searched(search("raft", 100, unserved_sites="elm|oak")).notes
+    assert (note.kind, "elm and oak" in note) == ("warning", True)
+
+
+@pytest.mark.parametrize(
+    ("ops", "round_ms", "options", "count"),
+    [
+        (5400, 140, BEST_CASE, 1),  # 2 % of them are 15 writes in a round trip
+        (5300, 140, BEST_CASE, 0),
+        (900_000, 2, BEST_CASE, 0),
+        (5400, 140, BEST_CASE | {"execution_order": "published"}, 0),
+        (1000, 1400, BEST_CASE, 0),  # a tie
+    ],
+)
+def test_a_win_that_needs_this_projects_order_of_execution_has_a_caveat(ops, round_ms, options, count):
+    contention = {"hot_write_share": 0.02, "quorum_round_ms": round_ms}
+    topic = searched(search("raft", 1000), search("epaxos", ops, **contention), options={"epaxos": options})
+    assert [note.kind for note in topic.notes] == ["caveat"] * count
+
+
+# Estimates
+
+RAFT = {"unbatched": 14, "thrifty": 16, "batched": 48, "forwarded": 95, "tuned": 96}
+
+
+@pytest.mark.parametrize(
+    ("epaxos", "expected", "shown"),
+    [
+        ({}, "tie", []),
+        ({"batched": 89}, "depends on options", ["batched"]),
+        ({"thrifty": 32}, "depends on options", ["thrifty"]),
+        ({"unbatched": 17}, "depends on options", []),
+        ({"tuned": 190}, ("epaxos",), []),
+        ({"tuned": 190, "batched": 20}, ("epaxos",), ["batched"]),
+        ({"thrifty": 10}, "tie", []),  # nobody would choose an option that costs throughput
+    ],
+)
+def test_the_best_options_decide_and_those_with_another_winner_are_shown(epaxos, expected, shown):
+    topic = estimated(*variants("raft", **RAFT), *variants("epaxos", **RAFT | epaxos))
+    assert outcome(topic) == expected
+    assert [row.condition for row in topic.rows] == ["configured", *shown, "best"]
+    assert topic.rows[-1].cells["epaxos"][0].value == max((RAFT | epaxos).values())
+
+
+@pytest.mark.parametrize(("ops", "expected"), [(114, "tie"), (116, ("epaxos",))])
+def test_an_estimate_must_be_15_percent_ahead(ops, expected):
+    assert outcome(estimated(search("raft", 100, "unbatched"), search("epaxos", ops, "unbatched"))) == expected
+
+
+def test_options_that_change_nothing_do_not_change_the_verdict():
+    rows = [*variants("raft", unbatched=113, batched=114), *variants("epaxos", unbatched=100, batched=98)]
+    assert [row.condition for row in estimated(*rows).rows] == ["configured", "best"]
+
+
+@pytest.mark.parametrize(
+    ("is_chosen", "rival_ops", "expected"),
+    [(0, 14, "tie"), (0, 30, ("mencius",)), (0, 7, ("raft",)), (1, 30, ("raft",))],
+)
+def test_a_protocol_without_batching_loses_to_batches_only_if_the_user_chose_them(is_chosen, rival_ops, expected):
+    plain = search("raft", 14, "unbatched", as_configured=1 - is_chosen)
+    batched = search("raft", 90, "batched", as_configured=is_chosen)
+    assert outcome(estimated(plain, batched, search("mencius", rival_ops, "unbatched"))) == expected
+
+
+def test_a_protocol_without_batching_does_not_change_the_verdicts_between_the_others():
+    rows = [*variants("raft", **RAFT), *variants("epaxos", **RAFT | {"tuned": 190})]
+    for topic in (estimated(*rows), estimated(*rows, search("mencius", 14, "unbatched"))):
+        assert [duel([row], "epaxos", "raft").kind for row in topic.rows] == ["tie", "win"]
+
+
+@pytest.mark.parametrize(("options", "expected"), [({}, "tie"), ({"raft": {"batch_size": 100}}, "depends on options")])
+def test_a_preset_meets_its_rivals_batched_estimate(options, expected):
+    rows = [search("raft", 81, "batched", as_configured=1), *variants("epaxos", unbatched=21, batched=81)]
+    assert (
+        outcome(estimated(*rows, scenario={"protocols": ["raft=raft-etcd", "epaxos"], "options": options})) == expected
+    )
+
+
+@pytest.mark.parametrize(("ops", "expected"), [(4800, ("raft",)), (14_000, "not ranked"), (50_000, "not ranked")])
+def test_the_approximate_limit_of_a_hot_key_can_only_lose(ops, expected):
+    limited = search("epaxos", ops, "unbatched", "hot key", high_ops=2 * ops)
+    assert outcome(estimated(search("raft", 14_000, "unbatched"), limited)) == expected
+
+
+@pytest.mark.parametrize(("cost_us", "expected", "warnings"), [(50, ("epaxos",), 0), (100, "uncertain", 1)])
+def test_an_estimate_must_survive_the_load_that_its_cpu_cost_allows(cost_us, expected, warnings):
+    topic = estimated(
+        search("raft", 10_000, "unbatched"), search("epaxos", 20_000, "unbatched", bottleneck_us_per_op=cost_us)
+    )
+    assert (outcome(topic), len(topic.notes)) == (expected, warnings)
+    assert topic.rows[0].cells["epaxos"][0].low == 1e6 / cost_us
+
+
+def test_a_protocol_that_responds_early_does_not_win():
+    searches, manifest = inputs([search("raft", 100, "unbatched"), search("epaxos", 900, "unbatched")])
+    assert outcome(estimated_topic(searches, manifest, early=["epaxos"])) == "not ranked"
+
+
+def test_estimates_that_tried_no_other_options_are_shown_but_not_ranked():
+    searches, manifest = inputs([*variants("raft", unbatched=14, batched=48), *variants("epaxos", unbatched=30)])
+    topic = estimated_topic(searches.drop(columns=["low_ops", "high_ops", "as_configured", "batch_size"]), manifest)
+    assert [verdict([row]).kind for row in topic.rows] == ["not ranked"] * 2
+    assert [row.cells["raft"][0].value for row in topic.rows] == [14, 48]
+
+
+# The peak of a load sweep
+
+
+@pytest.mark.parametrize(
+    ("raft_ops", "epaxos_utilisation", "expected"), [(1090, 1, "tie"), (1110, 1, ("raft",)), (2000, 0.5, "not ranked")]
+)
+def test_a_peak_loses_only_if_it_is_saturated(raft_ops, epaxos_utilisation, expected):
+    levels = [("raft", 100, 0.1), ("raft", raft_ops, 1), ("epaxos", 1000, epaxos_utilisation)]
+    rows = [
+        {"protocol": name, "seed": 1, "offered_ops": ops, "throughput_ops": ops, "utilisation": busy, "count": 9000}
+        | {"p50_ms": 100, "stuck_share": 0}
+        for name, ops, busy in levels
+    ]
+    topic = peak_topic(*inputs(rows))
+    assert (outcome(topic), numbers(topic)["peak_ops", "raft"]) == (expected, raft_ops)
