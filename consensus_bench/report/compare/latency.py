@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Literal
 
 from msgspec.structs import replace
 
@@ -15,14 +16,17 @@ from consensus_bench.report.compare.circumstances import circumstances, without_
 from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
 from consensus_bench.report.compare.rough_tails import with_rough_tails
 from consensus_bench.report.compare.runs import latency_runs
+from consensus_bench.report.compare.samples.latency_rows import conflict_levels
+from consensus_bench.report.compare.samples.summary import load_sweep
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
-from consensus_bench.report.model import Row, Topic
+from consensus_bench.report.model import ALL_SITES, Row, Topic
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import AVAILABILITY, availability_row
-from consensus_bench.report.topics.latency import P99, commit_row, latency_topic, median_row
+from consensus_bench.report.topics.latency import P99, commit_row, latency_topic, median_row, percentile_row
 from consensus_bench.report.topics.latency_notes import latency_notes, seed_questions
 from consensus_bench.report.topics.latency_parts import Causes
+from consensus_bench.report.topics.sweeps import conflict_topic, load_topic
 from consensus_bench.report.topics.workloads import other_workload_rows
 
 
@@ -111,11 +115,35 @@ def site_rows(run: ComparisonFolder) -> list[Row]:
     return [with_rough_tails(run, row) for row in _of_main_runs(run).by_site]
 
 
+@remembered
+def sweep_topic(run: ComparisonFolder, sweep: Literal["conflict", "load"]) -> Topic | None:
+    """Return the levels of a sweep at which every protocol ran, if there are any."""
+    if not len(run.summary) or not len(getattr(run, sweep)):
+        return None
+    runs = latency_runs(run)
+    topic = conflict_topic(conflict_levels(run), runs) if sweep == "conflict" else load_topic(load_sweep(run), runs)
+    return replace(topic, rows=tuple(_with_all_seeds(run, row) for row in topic.rows)) if topic.rows else None
+
+
+def _with_all_seeds(run: ComparisonFolder, level: Row) -> Row:
+    """A level that repeats a row of the scorecard has that row's means. Give it its ranges too, and so its verdict."""
+
+    def means(row: Row) -> dict[str, float]:
+        return {name: cell[0].value for name, cell in row.cells.items()}
+
+    same = (row for row in workload_rows(run) if row.measures == level.measures and means(row) == means(level))
+    return replace(level, cells=next(same, level).cells)
+
+
 def other_latency_topics(run: ComparisonFolder) -> list[Topic]:
     """Return the numbers on latency that the first screen does not have."""
     if not len(run.summary):
         return []
     runs = latency_runs(run)
-    rows = (*workload_rows(run), *tail_rows(run), commit_row(runs), median_row(runs), availability_row(runs))
-    by_site = (*site_rows(run), *(commit_row(runs, site) for site in runs.sites))
-    return [Topic(metric="latency", rows=rows, deciding=(), by_site=by_site)]
+    rows = [*workload_rows(run), *tail_rows(run), availability_row(runs)]
+    for site in (ALL_SITES, *runs.sites):
+        rows += [commit_row(runs, site), *(percentile_row(runs, kind, site) for kind in ("", *runs.kinds))]
+
+    by_site = _of_main_runs(run).by_site
+    conflicts = sweep_topic(run, "conflict")
+    return [Topic(metric="latency", rows=tuple(rows), deciding=(), by_site=by_site), *filter(None, [conflicts])]

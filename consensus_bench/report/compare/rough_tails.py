@@ -14,10 +14,11 @@ from consensus_bench.report.common.noisy_tails import is_wide, percentile_interv
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
-from consensus_bench.report.model import ALL_SITES, Estimate, Row
-from consensus_bench.report.topics.latency import COMMIT, MIN_SAMPLES, P99
+from consensus_bench.report.model import ALL_SITES, Row
+from consensus_bench.report.topics.latency import COMMIT, MIN_SAMPLES, OWN, P99
 
 _STALENESS: Final = "staleness"
+_SHARES: Final = {"p90_ms": 0.9, "p99_ms": 0.99, "p999_ms": 0.999}
 
 
 def with_rough_tails(run: ComparisonFolder, row: Row) -> Row:
@@ -27,19 +28,31 @@ def with_rough_tails(run: ComparisonFolder, row: Row) -> Row:
     if not len(run.operations) or not tail.endswith(P99.key):
         return replace(row, details=details)
 
-    samples = _samples(run, _STALENESS if tail.startswith(_STALENESS) else row.condition)
-    cells = dict(row.cells)
-    for name in cells.keys() & samples.keys():
-        own = samples[name] if row.site == ALL_SITES else samples[name][samples[name]["site"] == row.site]
-        cells[name] = (*cells[name][:-1], _marked(cells[name][-1], own))
+    key = _STALENESS if tail.startswith(_STALENESS) else row.condition
+    cells = {}
+    for name, (*others, estimate) in row.cells.items():
+        is_rough = _is_rough(run, name, key, P99.key, row.site) if 0 < estimate.value < math.inf else None
+        cells[name] = (*others, estimate if is_rough is None else replace(estimate, is_rough=is_rough))
     return replace(row, cells=cells, details=details)
 
 
-def _marked(tail: Estimate, samples: Frame) -> Estimate:
-    if len(samples) < MIN_SAMPLES[P99.key] or not 0 < tail.value < math.inf or not samples["weight"].sum():
-        return tail
-    found = percentile_interval(samples["ms"], 0.99, weights=samples["weight"], batches=samples["batch"])
-    return replace(tail, is_rough=is_wide(found))
+def marked(run: ComparisonFolder, protocol: str, column: str, cell: str, site: str = ALL_SITES) -> str:
+    """Add the mark to a ``cell`` of the summary's ``column``, such as "p99_ms", if it is an uncertain number."""
+    key = _STALENESS if column.startswith(_STALENESS) else OWN
+    percentile = column.removeprefix(f"{_STALENESS}_")
+    is_tail = percentile in _SHARES and cell[:1].isdigit() and len(run.operations)
+    return f"~{cell}" if is_tail and _is_rough(run, protocol, key, percentile, site) else cell
+
+
+def _is_rough(run: ComparisonFolder, protocol: str, key: str, percentile: str, site: str) -> bool | None:
+    """Return None if there are too few operations for the ``percentile``."""
+    samples = _samples(run, key).get(protocol)
+    if samples is not None and site != ALL_SITES:
+        samples = samples[samples["site"] == site]
+    if samples is None or len(samples) < MIN_SAMPLES[percentile] or not samples["weight"].sum():
+        return None
+    weights, batches = samples["weight"], samples["batch"]
+    return is_wide(percentile_interval(samples["ms"], _SHARES[percentile], weights=weights, batches=batches))
 
 
 @remembered

@@ -12,6 +12,7 @@ from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
+from consensus_bench.report.estimates import NOT_MEASURED
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 from consensus_bench.report.topics.availability import availability_row, is_degraded
 from consensus_bench.report.topics.latency_doubts import latency_doubts, widened
@@ -20,12 +21,14 @@ from consensus_bench.report.topics.latency_runs import LatencyRuns
 OWN: Final = "execute"
 """The condition of the scenario's own workload. As in ``scores``, it has the files' name for the response time."""
 COMMIT: Final = "commit"
+PRAISE: Final = ("is fastest", "are fastest")
 MIN_SAMPLES: Final = {"p90_ms": 100, "p99_ms": 1_000, "p999_ms": 10_000}
 """With fewer samples, fewer than ten operations lie above a percentile."""
 
 MEAN: Final = Measure(key="mean_ms", name="mean", number=rounded, unit="ms", better="lower", alike=0.05, paired="t")
 P99: Final = replace(MEAN, key="p99_ms", name="p99", alike=0.1)
 MEDIAN: Final = replace(MEAN, key="p50_ms", name="median", better="")
+_PERCENTILES: Final = (MEDIAN, replace(MEDIAN, key="p90_ms", name="p90"), replace(MEDIAN, key="p999_ms", name="p99.9"))
 _STALENESS: Final = replace(P99, key="staleness_p99_ms", better="", words={0: "none", math.inf: "unbounded"})
 
 
@@ -49,7 +52,7 @@ def latency_topic(runs: LatencyRuns) -> Topic:
         by_site += [availability_row(runs, site) for site in runs.sites]
     return Topic(
         metric="latency",
-        praise=("is fastest", "are fastest"),
+        praise=PRAISE,
         rows=tuple(rows),
         deciding=tuple(deciding),
         listed=tuple(range(1, 1 + len(runs.kinds))),
@@ -82,6 +85,20 @@ def median_row(runs: LatencyRuns) -> Row:
     """Return the median response time, which an outage hardly moves."""
     cells = {name: (runs.estimate(name, MEDIAN.key),) for name in runs.protocols}
     return Row(condition=OWN, label="median", measures=(MEDIAN,), cells=cells)
+
+
+def percentile_row(runs: LatencyRuns, kind: str = "", site: str = ALL_SITES) -> Row:
+    """Return the percentiles besides the p99 for which there are enough operations."""
+    cells = {}
+    for name in runs.protocols:
+        count = runs.total(name, prefixed(kind, "count"), site)
+        cells[name] = tuple(
+            runs.estimate(name, each.key, kind=kind, site=site)
+            if count >= MIN_SAMPLES.get(each.key, 0)
+            else NOT_MEASURED
+            for each in _PERCENTILES
+        )
+    return Row(condition=kind or OWN, label="percentiles", measures=_PERCENTILES, cells=cells, site=site)
 
 
 def workload_label(manifest: Manifest) -> str:

@@ -17,6 +17,7 @@ from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import has_steady_rate
 from consensus_bench.report.model import Row
 from consensus_bench.report.ranking import verdict
+from consensus_bench.report.topics.availability import worst_site_gap_ms
 from consensus_bench.report.topics.latency_doubts import (
     LEAST_OPERATIONS,
     is_partly_growing,
@@ -32,11 +33,18 @@ _ONE_ELECTION: Final = Note("One seed ranks neither the tail nor protocols that 
 
 def latency_notes(runs: LatencyRuns, deciding: Sequence[Row]) -> list[Note]:
     """Return the notes on ``runs``, whose verdict rests on the ``deciding`` rows."""
-    notes = [*_without_mean(runs), *_overloads(runs), *_waits(runs), *_too_little_data(runs, deciding)]
-    if runs.spared:
-        verb, pronoun = ("is", "it") if len(runs.spared) == 1 else ("are", "them")
-        notes.append(Note(f"{_names(runs.spared)} {verb} not ranked first: a fault missed {pronoun}."))
+    notes = [*unfair_or_missing(runs), *_overloads(runs), *_waits(runs), *_too_little_data(runs, deciding)]
     return as_notes(notes, metric="latency")
+
+
+def unfair_or_missing(runs: LatencyRuns) -> list[Note]:
+    """Say which protocols have no finite mean, and which ones a fault missed."""
+    notes = [*_without_mean(runs)]
+    if served_ops := not_keeping_up(runs):
+        notes.append(_lower_rate(runs, served_ops))
+    if runs.spared:
+        notes.append(Note(f"{_names(runs.spared)} cannot win: a fault missed {'them' if runs.spared[1:] else 'it'}."))
+    return notes
 
 
 def operations_flag(manifest: Manifest) -> str:
@@ -67,7 +75,7 @@ def _without_mean(runs: LatencyRuns) -> Iterator[Note]:
             cause = "no run finished and passed its checks"
         elif math.isnan(mean_ms):
             cause = "a site has no measured operation"
-        elif math.isinf(mean_ms) and name not in explained and runs.most(name, "outage_ms") != math.inf:
+        elif math.isinf(mean_ms) and name not in explained and worst_site_gap_ms(runs, name) != math.inf:
             cause = TOO_SHORT if name in runs.too_short else "latency grows with the run length"
         else:
             continue
@@ -80,9 +88,6 @@ def _without_mean(runs: LatencyRuns) -> Iterator[Note]:
 
 
 def _overloads(runs: LatencyRuns) -> Iterator[Note]:
-    if served_ops := not_keeping_up(runs):
-        yield _lower_rate(runs, served_ops)
-
     if overloaded := [name for name in runs.protocols if overloads_itself(runs, name)]:
         loads = (runs.value(name, "throughput_ops") for name in runs.protocols)
         least_ops = min((ops for ops in loads if ops > 0), default=0)

@@ -10,6 +10,7 @@ import run_folder
 
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 from consensus_bench.report import load
+from consensus_bench.report.compare.reader import ComparisonRun
 from consensus_bench.report.compare.samples.decisions import throughput_decision
 from consensus_bench.report.compare.samples.recovery import OWN_WORKLOAD, silenced_by_workload
 from consensus_bench.report.compare.samples.workloads import by_workload, choices_tables
@@ -18,7 +19,6 @@ from consensus_bench.report.compare.text.crash_verdict import crash_answers
 from consensus_bench.report.compare.text.deviations import deviation_lines, sweep_deviation_lines
 from consensus_bench.report.compare.text.rows import _failover, _throughput, printed_rows
 from consensus_bench.report.memo import remembering
-from consensus_bench.report.readers import ComparisonRun
 
 SURVIVING, CRASHED, HOT = RECOVERIES
 MANIFEST = run_folder.manifest(("raft", "epaxos"), 2)
