@@ -60,6 +60,13 @@ def test_close_protocols_share_a_win():
     assert ranked(a=(99, 201), b=(100, 200), c=(300, 600)).winners == ("a", "b")
 
 
+@pytest.mark.parametrize(("share", "winners"), [(1, ("a",)), (0.9, ("b",))])
+def test_a_decisive_measure_silences_the_others_only_if_it_differs(share, winners):
+    in_time = Measure(key="share", name="share", number=str, better="higher", is_decisive=True)
+    cells = {"a": (near(50), near(share)), "b": (near(100), near(1))}
+    assert verdict([Row(condition="", label="", measures=(MEAN, in_time), cells=cells)]).winners == winners
+
+
 def test_seeds_confirm_a_lead_although_the_ranges_overlap():
     quick = Estimate(100, 50, 150, {1: 80, 2: 100, 3: 120})
     slow = Estimate(110, 60, 160, {1: 90, 2: 111, 3: 129})
@@ -74,6 +81,24 @@ def test_each_winner_beats_each_other_protocol_as_it_would_alone(cells):
     for winner in winners:
         for loser in cells.keys() - {*winners}:
             assert ranked(**{winner: cells[winner], loser: cells[loser]}).winners == (winner,)
+
+
+@seeded
+@given(clusters, st.permutations("abcd"))
+def test_neither_names_nor_their_order_change_a_verdict(cells, order):
+    names = {old: new for old, new in zip(order, "wxyz", strict=True) if old in cells}
+    first = ranked(**cells)
+    second = ranked(**{new: cells[old] for old, new in names.items()})
+    assert (second.kind, {*second.front}) == (first.kind, {names[old] for old in first.front})
+
+
+@seeded
+@given(clusters)
+def test_a_doubt_never_awards_a_win(cells):
+    name, (mean, p99) = next(iter(cells.items()))
+    doubted = ranked(**cells | {name: (mean.doubted("why", low=0), p99.doubted("why", high=math.inf))})
+    before = ranked(**cells).duels
+    assert all(before[pair].kind == "win" for pair, each in doubted.duels.items() if each.kind == "win")
 
 
 @seeded
