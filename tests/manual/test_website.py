@@ -8,9 +8,7 @@ import pytest
 from lxml.html import fragment_fromstring, tostring
 from visitor_searches import SEARCHES
 
-from consensus_bench.report import load
-from consensus_bench.report.compare.text.conclusions import main_answers
-from consensus_bench.report.compare.text.rows import score_rows
+from consensus_bench.report.compare.reader import read_comparison
 from consensus_bench.report.document.blocks import Table
 from tools.website.keywords import KEYWORDS, WEIGHTS
 from tools.website.links import problems
@@ -78,12 +76,15 @@ def test_the_scorecard_has_headings_continued_rows_and_bold_best_values():
 @pytest.mark.slow
 @pytest.mark.xslow
 def test_the_scorecard_has_the_values_and_conclusions_of_the_reference():
-    run = load(ROOT / "results/reference")
+    run = read_comparison(ROOT / "results/reference")
     shown = fragment_fromstring(scorecard_html(run))
-    [batched] = [row for row in score_rows(run) if row.key == "max_throughput_best_ops"]
-    cells = shown.xpath(".//tr[th = $label]/td", label=batched.label.strip())
-    assert [cell.text_content() for cell in cells] == [batched.cells[name] for name in run.protocols]
-    assert shown.xpath("ul/li/strong/text()") == [each.text for each in main_answers(run).values()]
+    cells = shown.xpath(".//tr[contains(th, 'every replica batches')]/td")[:-1]
+    assert [cell.text_content() for cell in cells] == [
+        f"{ops / 1000:g}k" for ops in run.scores["max_throughput_best_ops"]
+    ]
+    verdicts = [text.partition(". ")[2] for text in shown.xpath("p/strong/text()")]
+    texts = [each["text"] for each in (run.winners[0], *run.winners[-2:])]
+    assert [text.startswith(verdict) for verdict, text in zip(verdicts, texts, strict=True)] == [True] * 3
 
 
 def test_the_table_replaces_only_the_block_of_the_scorecard(tmp_path):

@@ -13,8 +13,7 @@ import pytest
 from blank_figures import skip_reports
 from released import invoke
 
-from consensus_bench.report import load
-from consensus_bench.report.compare.samples.workloads import by_workload
+from consensus_bench.report.compare.reader import read_comparison
 from tools.results import worked, worked_commands, worked_text
 from tools.results.pages import ROOT
 from tools.results.worked_capacity_runs import crash_in, maxima_in
@@ -215,8 +214,8 @@ def test_the_tie_breaker_keeps_a_majority_when_a_site_fails(system, replicas):
 def test_another_seed_gives_the_same_winner(conflict, faster):
     command = changed(commands("leaderless")[0], conflict=conflict)
     assert invoke(*command, *"--no-sweeps --seeds 31,32 --duration 5 --jobs 1 --out run".split()).exit_code == 0
-    overall = by_workload(load(Path("run")))[0]
-    assert overall.mean.ms.idxmin() == overall.tail.ms.idxmin() == faster
+    scores = read_comparison(Path("run")).scores
+    assert scores["execute_mean_ms"].idxmin() == scores["execute_p99_ms"].idxmin() == faster
 
 
 @pytest.mark.slow

@@ -8,8 +8,8 @@ import run_folder
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.open_questions import open_in_downtime, open_in_latency
-from consensus_bench.report.answers.saturation import RESOURCE_NAMES, full_resources
 from consensus_bench.report.failover.conclusions import rough_medians
+from consensus_bench.report.topics.saturation import RESOURCE_NAMES, full_resources
 from consensus_bench.report.winners.downtime import decide_downtime
 from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency, tail_name
 

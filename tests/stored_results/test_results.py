@@ -345,10 +345,11 @@ def test_the_sensitivity_table_marks_a_verdict_that_changed() -> None:
 
 @pytest.mark.slow
 @pytest.mark.xslow
-def test_the_sensitivity_check_notices_a_lead_that_ends_at_another_kind_of_limit() -> None:
+def test_the_sensitivity_check_notices_a_lead_that_no_longer_ends() -> None:
     usual, changed = load(RESULTS / "reference"), load(RESULTS / "reference")
     assert sensitivity.claims(usual) == sensitivity.claims(changed)
-    changed.load.loc[changed.load["protocol"] == "epaxos", "sites_mean_ms"] = 1000.0
+    changed.conflict.loc[changed.conflict["protocol"] == "epaxos", ["mean_ms", "p99_ms"]] = 1.0
+    changed.workloads = changed.workloads.query("workload != 'heavy_load'")
     assert sensitivity.claims(usual) != sensitivity.claims(changed)
 
 

@@ -15,7 +15,7 @@ from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
 from consensus_bench.report.estimates import NOT_MEASURED
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 from consensus_bench.report.topics.availability import availability_row, is_degraded
-from consensus_bench.report.topics.latency_doubts import latency_doubts, widened
+from consensus_bench.report.topics.latency_doubts import TOO_SHORT, latency_doubts, widened
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 
 OWN: Final = "execute"
@@ -118,6 +118,10 @@ def marked_tail(tail: Estimate, operations: float) -> Estimate:
 def _mean_and_p99(runs: LatencyRuns, protocol: str, kind: str, site: str, metric: str) -> tuple[Estimate, Estimate]:
     doubts = latency_doubts(runs, protocol, kind, site)
     mean, tail = (runs.estimate(protocol, each.key, kind=kind, site=site, metric=metric) for each in (MEAN, P99))
+    if TOO_SHORT in doubts:  # its latency is not unbounded, but unknown
+        mean, tail = (
+            Estimate(math.nan, doubt=TOO_SHORT.why) if math.isinf(each.value) else each for each in (mean, tail)
+        )
     tail = marked_tail(tail, runs.total(protocol, prefixed(kind, "count"), site))
     return widened(mean, doubts), widened(tail, doubts)
 

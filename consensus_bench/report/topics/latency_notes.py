@@ -17,7 +17,7 @@ from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import has_steady_rate
 from consensus_bench.report.model import Row
 from consensus_bench.report.ranking import verdict
-from consensus_bench.report.topics.availability import worst_site_gap_ms
+from consensus_bench.report.topics.availability import IN_TIME, worst_site_gap_ms
 from consensus_bench.report.topics.latency_doubts import (
     LEAST_OPERATIONS,
     is_partly_growing,
@@ -147,6 +147,8 @@ def seed_questions(rows: Sequence[Row], where: str = "") -> Iterator[Note]:
     found = verdict(rows)
     duels = [duel for (one, other), duel in found.duels.items() if one in found.front and other in found.front]
     if found.kind == "uncertain":
-        yield open_question("seeds", f"rank the latency {where}".strip())
+        shares = [cell[0].value for row in rows if IN_TIME in row.measures for cell in row.cells.values()]
+        subject = "availability" if shares and max(shares) - min(shares) >= IN_TIME.resolution else "latency"
+        yield open_question("seeds", f"rank the {subject} {where}".strip())
     elif found.kind == "trade-off" and any(duel.kind == "trade-off" and not duel.leads for duel in duels):
         yield open_question("seeds", f"confirm the trade-off {where}".strip())

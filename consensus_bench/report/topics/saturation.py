@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from consensus_bench.contract.text import joined
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.answers.answer import with_verb
+from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import Note, condition
 from consensus_bench.report.common.outcomes.caveats import FULL_UTILISATION
 from consensus_bench.report.frames import Frame
@@ -43,5 +44,8 @@ def full_resources(manifest: Manifest, usage: Frame) -> dict[str, list[str]]:
 
 def saturation_notes(full: Mapping[str, Sequence[str]]) -> list[Note]:
     """Say whose latency is that of a queue. It is no warning, because batches can keep a full resource stable."""
-    subjects = {RESOURCE_NAMES[name]: with_verb(protocols, "saturates", "saturate") for name, protocols in full.items()}
-    return [condition(f"{who} {resource} at this load, so operations queue.") for resource, who in subjects.items()]
+    notes = []
+    for resource, protocols in full.items():
+        who = f"{joined(map(display_name, protocols))} {'saturates' if len(protocols) == 1 else 'saturate'}"
+        notes.append(condition(f"{who} {RESOURCE_NAMES[resource]} at this load, so operations queue."))
+    return notes
