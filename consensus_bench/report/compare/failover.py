@@ -8,76 +8,258 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.election_spread import election_spread_ms
+from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.folder.comparison import RECOVERIES, WAITS
-from consensus_bench.report.common.formatting import display_name, under_each
+from consensus_bench.experiments.metrics.plausibility import RESPONDS_EARLY
+from consensus_bench.folder.comparison import (
+    FAILOVER_TAIL,
+    RECOVERIES,
+    SURVIVING_SITES,
+    SURVIVING_TAIL,
+    SURVIVING_WAIT,
+    WAITS,
+)
+from consensus_bench.report.answers.real_code import failover_caveats, imdea_caveats
+from consensus_bench.report.common.notes import as_notes, condition
 from consensus_bench.report.common.outcomes.caveats import failover_best_case
 from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE
-from consensus_bench.report.common.outcomes.impact import DOWNTIME, crash_table
+from consensus_bench.report.common.outcomes.fault_site import users_at
+from consensus_bench.report.common.outcomes.impact import DOWNTIME
 from consensus_bench.report.common.outcomes.verdicts import not_recovering
-from consensus_bench.report.common.pages.page import Section, as_part
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.setup.groups import LONGEST_WAIT, has_several_groups
 from consensus_bench.report.common.site_names import named_cause
-from consensus_bench.report.compare.plots.distributions import trial_times
-from consensus_bench.report.compare.runs import scorecard_column
-from consensus_bench.report.compare.samples.recovery import (
+from consensus_bench.report.compare.crashes import (
+    GAPS,
+    INTERRUPTED_WAIT,
+    OWN_WORKLOAD,
     has_only_gaps,
+    has_surviving_sites,
+    headline_crashes,
+    keeps_workload,
     recovery_notes,
-    recovery_rows,
+    shows_crashed_site,
+    silenced_by_workload,
     surviving_column,
-    trial_downtimes,
+    times_of,
+    times_only_writes,
     waiting_column,
 )
-from consensus_bench.report.compare.text.conclusions import main_answers
-from consensus_bench.report.compare.text.rows import printed_rows, score_rows, topic_rows
-from consensus_bench.report.compare.text.scores import comparison_scores
-from consensus_bench.report.document.blocks import Block, Part, Table
-from consensus_bench.report.estimates import of_trials
+from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
+from consensus_bench.report.compare.runs import scorecard_column
+from consensus_bench.report.compare.samples.too_fast import too_fast
+from consensus_bench.report.compare.throughput import has_estimates
+from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, method
+from consensus_bench.report.document.table import topic_table
+from consensus_bench.report.estimates import exact, of_seeds
+from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Measure, Row, Topic
+from consensus_bench.report.samples import MILESTONES, with_milestones
+from consensus_bench.report.topics.downtime_notes import family_notes, medians_of, open_questions, setting_notes
+from consensus_bench.report.topics.fault_trials import by_protocol, by_seed
+from consensus_bench.report.topics.outage_times import (
+    COUNT,
+    MAIN,
+    PRAISE,
+    doubted,
+    explained,
+    has_any,
+    outcomes,
+    phase_rows,
+    tail_of,
+    times_row,
+)
 
-_MEDIAN: Final = Measure(
-    key="downtime_p50_ms",
-    name="median",
-    noun="median downtime",
-    number=lambda ms: rounded(ms / 1000),
-    unit="s",
-    words={0: "none", math.inf: "does not recover"},
-    better="lower",
-    resolution=100,
-    paired="sign",
+_OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
+_SURVIVING: Final = (MAIN, "surviving sites", "at surviving sites")
+_AT_CRASH: Final = ("fault_site", "the crashed site", "at the crashed site")
+_HOT_KEY: Final = ("stopped_key", "interrupted hot key", "on an interrupted hot key")
+_NAMES: Final = {
+    **dict.fromkeys((_OTHER_SITES, SURVIVING_SITES, WAITS[0], SURVIVING_WAIT), _SURVIVING),
+    **dict.fromkeys((_CRASHED_SITE, INTERRUPTED_WAIT), _AT_CRASH),
+    **dict.fromkeys((_CONTENDED, WAITS[1]), _HOT_KEY),
+    OWN_WORKLOAD: ("own_workload", "with this workload", "at surviving sites with this workload"),
+    GAPS[0]: (MAIN, "all sites at once", "of all sites at once"),
+    GAPS[1]: ("worst_site", "the worst-hit site", "at the worst-hit site"),
+}
+"""The condition, the label and the phrase of the row for each column of the scorecard."""
+_LATENCIES: Final = tuple(
+    Measure(key=f"mean_{when}_ms", name=when, number=rounded, unit="ms") for when in ("before", "after")
 )
 
 
+@remembered
 def failover_topic(run: ComparisonFolder) -> Topic | None:
-    spread_ms = election_spread_ms(run.recorded.options.values())
-    rows = []
-    for each in printed_rows(topic_rows(run, "failover")):
-        trials = {name: times for name, times in trial_downtimes(run, each.key).items() if times}
-        cells = {name: (of_trials(dict(enumerate(times)), 0.5, spread_ms),) for name, times in trials.items()}
-        if cells:
-            rows.append(Row(condition=each.key, label=each.label.strip(), measures=(_MEDIAN,), cells=cells))
-    answer = main_answers(run).get("failover") if rows else None
-    return Topic(metric="failover", rows=tuple(rows), notes=tuple(answer.notes if answer else ())) if rows else None
+    """Judge the surviving sites or, without any, the crashed one. The hot key matters only without a leader."""
+    rows = _rows(run)
+    if not rows:
+        return None
+    (_, first), *others = rows.items()
+    trials = _deciding_trials(run)
+    if not has_only_gaps(run):
+        first = explained(first, trials, run.recorded, _time(run))
+    for name, times_ms in silenced_by_workload(run).items():
+        why = "this workload can stall a surviving site for longer"
+        first = doubted(first, name, why, high=quantile(sorted(times_ms), 0.5))
+
+    topic = Topic(
+        metric="failover",
+        heading=_heading(run),
+        praise=PRAISE,
+        rows=(first, *(replace(row, is_quoted=True) for column, row in others if _is_shown(run, column, row))),
+        data={"outcomes": outcomes(trials, run.recorded, _time(run))},
+    )
+    return replace(topic, notes=tuple(_notes(run, topic)))
 
 
-def other_failover_topics(_run: ComparisonFolder) -> list[Topic]:
-    return []
+def _time(run: ComparisonFolder) -> str:
+    """An outage of some groups shows only in the waits."""
+    return "longest_wait_ms" if has_several_groups(run.recorded) else "downtime_ms"
+
+
+def _heading(run: ComparisonFolder) -> str:
+    measure = "longest wait" if has_several_groups(run.recorded) else "downtime"
+    return f"{measure} of writes" if times_only_writes(run) else measure
+
+
+def _trials(run: ComparisonFolder, column: str) -> Frame:
+    return times_of(run, column).rename(columns={"value": _time(run)})
+
+
+def _deciding_trials(run: ComparisonFolder) -> Frame:
+    trials = _trials(run, next(iter(_rows(run))))
+    return with_milestones(trials, headline_crashes(run), ["protocol", "seed"]).reindex(columns=[*trials, *MILESTONES])
+
+
+@remembered
+def crash_phase_rows(run: ComparisonFolder) -> list[Row]:
+    """Return the median and the p95 of the first row, with their parts."""
+    return phase_rows(_deciding_trials(run), run.recorded, _time(run)) if _rows(run) else []
+
+
+@remembered
+def _rows(run: ComparisonFolder) -> dict[str, Row]:
+    """Return a row for each column of the scorecard that has trials. The first one decides."""
+    if has_only_gaps(run):
+        columns = [*GAPS]
+    elif has_several_groups(run.recorded):
+        columns = [waiting_column(run), WAITS[1], INTERRUPTED_WAIT]
+    else:
+        own_workload = [OWN_WORKLOAD] if silenced_by_workload(run) else []
+        columns = [surviving_column(run), *own_workload, _CONTENDED, _CRASHED_SITE]
+    measured = {column: trials for column in columns if len(trials := _trials(run, column))}
+
+    crash = "leader crash" if run.recorded.has_leader else "crash"
+    rows: dict[str, Row] = {}
+    for column, trials in measured.items():
+        name, label, phrase = _NAMES[column]
+        row = times_row(
+            trials,
+            run.recorded,
+            _time(run),
+            condition=name,
+            label=label,
+            phrase=phrase if rows else f"{phrase} after a {crash}",
+            statistics=("p50", tail_of(next(iter(measured.values())))),
+            is_ranked=not rows or _NAMES[column] != _AT_CRASH,  # its clients mostly wait for their own timeout
+        )
+        for protocol in too_fast(run):
+            row = doubted(row, protocol, f"the protocol {RESPONDS_EARLY}", low=0, high=math.inf)
+        rows[column] = row
+    return rows
+
+
+def _is_shown(run: ComparisonFolder, column: str, row: Row) -> bool:
+    if _NAMES[column] == _HOT_KEY:
+        return bool(run.recorded.leaderless) and has_any(row)
+    return _NAMES[column] != _AT_CRASH or shows_crashed_site(run)
+
+
+def _notes(run: ComparisonFolder, topic: Topic) -> Iterator[str]:
+    manifest = run.recorded
+    medians = medians_of(topic.rows[0])
+    yield from family_notes(manifest)
+    yield from setting_notes(manifest, medians)
+    yield from open_questions(topic, tail_flag="")
+    if shows_crashed_site(run) and manifest.crash:
+        if has_surviving_sites(run):
+            yield condition(users_at("the crashed site", manifest.crashed_share))
+        yield condition(f"At the crashed site, the client timeout is {manifest.crash.client_timeout_ms / 1000:g} s.")
+    yield from _deviations(run)
+    stalls_ms = scorecard_column(run, _CONTENDED).to_dict()
+    yield from as_notes([*failover_caveats(manifest, medians, stalls_ms), *imdea_caveats(manifest, medians)], "caveat")
+
+
+def _deviations(run: ComparisonFolder) -> Sequence[str]:
+    """Say how the trials differ from the scenario."""
+    measured = {*run.crash_trials.reindex(columns=["metric"])["metric"]}
+    parts = {}
+    if has_surviving_sites(run):
+        beside = SURVIVING_SITES if keeps_workload(run) else _CONTENDED
+        parts["The surviving sites were"] = deviations_of(run, _OTHER_SITES, beside)
+    if has_surviving_sites(run) and keeps_workload(run) and _CONTENDED in measured:
+        parts["The hot key was"] = deviations_of(run, _CONTENDED)
+    if shows_crashed_site(run) if has_surviving_sites(run) and keeps_workload(run) else _CRASHED_SITE in measured:
+        parts["The crashed site was"] = deviations_of(run, _CRASHED_SITE)
+    return deviation_notes(parts, "Measured in separate trials,")
+
+
+@remembered
+def other_failover_topics(run: ComparisonFolder) -> list[Topic]:
+    """Return every kind of trial with its number, the phases, and each site's latency."""
+    rows = [replace(row, details=(_trial_counts(row),)) for row in _rows(run).values()]
+    topics = (
+        Topic(metric="failover", heading=_heading(run), rows=tuple(rows), deciding=()),
+        Topic(metric="failover", heading="by phase", rows=tuple(crash_phase_rows(run)), deciding=()),
+        Topic(metric="failover", heading="mean latency", rows=tuple(_site_rows(run)), deciding=()),
+    )
+    return [topic for topic in topics if topic.rows]
+
+
+def _trial_counts(row: Row) -> Row:
+    cells = {name: (exact(len(median.by_seed)),) for name, (median, _) in row.cells.items()}
+    return Row(condition="", label="trials", measures=(COUNT,), cells=cells)
+
+
+def _site_rows(run: ComparisonFolder) -> Iterator[Row]:
+    """If most trials have no latency after the crash, the others would be a biased sample."""
+    by_site = split_by(run.crash, "site") if len(run.crash) else {}
+    for site in filter(by_site.__contains__, run.client_sites):
+        cells = {
+            name: tuple(
+                of_seeds(by_seed(own, column) if own[column].notna().mean() >= 0.5 else {}, is_steady=False)
+                for column in ("before_ms", "after_ms")
+            )
+            for name, own in by_protocol(by_site[site], run.recorded).items()
+        }
+        yield Row(condition=MAIN, label=Places(run.recorded).city(site), site=site, measures=_LATENCIES, cells=cells)
 
 
 def failover_scores(run: ComparisonFolder) -> dict[str, dict[str, float]]:
-    return {str(name): column.to_dict() for name, column in comparison_scores(run).filter(regex="^failover_").items()}
+    """Return the columns of ``scores``."""
+    if not len(run.scorecard) or not (run.recorded.crash or has_estimates(run)):
+        return {}
+    if has_several_groups(run.recorded):
+        names = [*WAITS, INTERRUPTED_WAIT, SURVIVING_WAIT]
+    elif has_only_gaps(run):
+        names = [*GAPS]
+    else:
+        names = [*RECOVERIES, FAILOVER_TAIL, SURVIVING_SITES, SURVIVING_TAIL]
+    stored = {name: {str(key): ms for key, ms in scorecard_column(run, name).items()} for name in names}
+    return stored | {name: medians_of(row) for name, row in _rows(run).items()}
 
 
 def failover_warnings(run: ComparisonFolder) -> list[str]:
+    """Say which protocols do not recover, and why."""
     crashes = scorecard_column(run, "failover_cause").dropna()
     after_crash = {str(name): named_cause(cause, Places(run.recorded).city) for name, cause in crashes.items()}
     return not_recovering(after_crash, " from a crash")
 
 
 def failover_caption(run: ComparisonFolder) -> str:
+    """Describe the opening's chart."""
     crashed = "a replica"
     if run.recorded.has_leader and not has_several_groups(run.recorded):
         crashed = "the leader, or of a replica if no one leads" if run.recorded.leaderless else "the leader"
@@ -85,65 +267,24 @@ def failover_caption(run: ComparisonFolder) -> str:
 
 
 def failover_details(run: ComparisonFolder) -> list[Block]:
-    rows = [[name, *cells] for name, cells in recovery_rows(run).items()]
-    return [Table("; ".join(recovery_notes(run)).capitalize(), ["", *map(display_name, run.protocols)], rows)]
+    """Tabulate every kind of trial, for ``--details``."""
+    caption = "; ".join(recovery_notes(run)).capitalize()
+    return [replace(topic_table(other_failover_topics(run)[0]), caption=caption)] if _rows(run) else []
 
 
 def failover_part(run: ComparisonFolder) -> Part:
-    return as_part(_failover(run))
-
-
-def _trial_counts(run: ComparisonFolder) -> Iterator[str]:
-    columns = {
-        surviving_column(run): "at the surviving sites",
-        RECOVERIES[1]: "of interrupted operations",
-        RECOVERIES[2]: "on the hot key",
-        waiting_column(run): "of the longest wait",
-        WAITS[1]: "on the hot key",
-    }
-    for column, where in columns.items():
-        trials = trial_times(run, column)
-        if len(trials):
-            counts = {name: str((trials["protocol"] == name).sum()) for name in run.protocols}
-            yield f"Trials {where}: {under_each(counts)}."
-
-
-def _downtimes(run: ComparisonFolder) -> list[str]:
-    """State the scorecard's first row on the crash."""
-    rows = [row for row in score_rows(run) if row.topic == "failover" and row.heading]
-    return [f"The {row.heading} ({row.label.strip()}) is {under_each(row.cells)}." for row in rows]
-
-
-def _failover(run: ComparisonFolder) -> Section:
-    section = Section("failover", "Failover", text=_downtimes(run))
-    section.figures = [
-        ("downtime_by_phase", BY_PHASE),
-        ("crash", "Recovery from a crash."),
-    ]
-    section.tables.append(replace(_crashes_by_site(run), collapsed="By site", data_file="crash.csv"))
-
-    timeouts = recovery_notes(run)
-    setup = [f"{', '.join(timeouts).capitalize()}."] if timeouts else []
-    definition = LONGEST_WAIT if has_several_groups(run.recorded) else DOWNTIME
-    section.notes += [
-        definition,
-        " ".join([*setup, *_trial_counts(run)]),
+    """Build the page's section."""
+    timeouts = ", ".join(recovery_notes(run)).capitalize()
+    notes = [
+        LONGEST_WAIT if has_several_groups(run.recorded) else DOWNTIME,
+        f"{timeouts}." if timeouts else "",
         "In a leaderless protocol, the replica at the site of --leader crashes. The command "
         "'consensus-bench failover' runs other faults.",
     ]
-    return section
-
-
-def _crashes_by_site(run: ComparisonFolder) -> Table:
-    cities = {site: Places(run.recorded).city(site) for site in run.client_sites}
-    table = crash_table(run.in_order(run.crash), cities)
-    if has_only_gaps(run):
-        return table
-
-    def without_gap(cells: Sequence[str]) -> list[str]:  # the gaps of these few trials would be a second downtime
-        gap_column = 2
-        return [cell for column, cell in enumerate(cells) if column != gap_column]
-
-    caption = "Mean latency before the crash and after the recovery."
-    rows = [without_gap(row) for row in table.rows]
-    return Table(caption, without_gap(table.columns), rows, texts=2, grouped=True)
+    blocks: list[Block] = [
+        Figure("downtime_by_phase", BY_PHASE),
+        Figure("crash", "Recovery from a crash."),
+        Fold("Trials, phases and sites", [*map(topic_table, other_failover_topics(run))]),
+        method(notes),
+    ]
+    return Part("failover", "Failover", blocks)

@@ -8,12 +8,12 @@ from pathlib import Path
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.compare import summary
+from consensus_bench.report.compare.crashes import headline_crashes, recovery_notes
 from consensus_bench.report.compare.deviations import sweep_deviation_lines
 from consensus_bench.report.compare.page.significance import latency_samples_by_seed
 from consensus_bench.report.compare.page.step_by_step import critical_path_figure
 from consensus_bench.report.compare.plots.figures import RunWithFigures
 from consensus_bench.report.compare.plots.metrics import metric_figures
-from consensus_bench.report.compare.samples.recovery import headline_crashes, recovery_notes
 from consensus_bench.report.compare.scores import comparison_scores
 from consensus_bench.report.document.blocks import Block
 from consensus_bench.report.document.screens import topic_blocks

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from consensus_bench.contract.text import joined
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.document.blocks import Headline
-from consensus_bench.report.document.table import doubt_sentences, doubts, is_ranked, with_unit
+from consensus_bench.report.document.table import cell, doubt_sentences, doubts, is_ranked, with_unit
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.ranking import Verdict, favoured, verdict
 
@@ -48,6 +48,8 @@ class _Quantity(NamedTuple):
         estimate = self.row.cells[protocol][self.position]
         if math.isnan(estimate.value):
             return "unknown"
+        if self.row.between == " of ":
+            return cell(self.row, protocol)
         if estimate.value in self.measure.words:
             return _SPOKEN.get(estimate.value, self.measure.words[estimate.value])
         return with_unit(self.measure, estimate)
@@ -76,7 +78,7 @@ def headline(topic: Topic) -> Headline:
     else:
         first, *rest = _without_winner(topic, found)
     on_doubts = doubt_sentences(doubts(rows), topic.protocols)
-    return Headline(topic.metric, first, (*rest, *on_doubts, *_changes(topic, found)))
+    return Headline(topic.metric, first, (*rest, *on_doubts, *_quoted(topic), *_changes(topic, found)))
 
 
 def _win(topic: Topic, found: Verdict) -> Iterator[str]:
@@ -141,11 +143,16 @@ def _unranked(rows: Sequence[Row]) -> Iterator[str]:
         yield _sentence(f"under {display_name(name)}, {joined(clauses)}")
 
 
+def _quoted(topic: Topic) -> Iterator[str]:
+    rows = (each for row in topic.rows for each in (row, *row.details) if isinstance(each, Row))
+    return (_sentence(_quote(_Quantity(row, 0))) for row in rows if row.is_quoted)
+
+
 def _changes(topic: Topic, found: Verdict) -> Iterator[str]:
     """Name the other rows that have other winners, and those that clearly deny the winners their win."""
     changed = []
     for index, row in enumerate(topic.rows):
-        if index not in topic.deciding and is_ranked(row):
+        if index not in topic.deciding and is_ranked(row) and not row.is_quoted:
             own = verdict([row])
             if own.winners != found.winners and own.kind in ("win", "tie", "trade-off"):
                 changed.append((row, own))

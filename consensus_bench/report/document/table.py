@@ -78,7 +78,7 @@ def cell(row: Row, protocol: str, usual: Sequence[Measure] = ()) -> str:
     if protocol not in row.cells:
         return MISSING
     pairs = [*zip(row.measures, row.cells[protocol], strict=True)]
-    while len(pairs) > 1 and not pairs[-1][0].better and math.isnan(pairs[-1][1].value):
+    while len(pairs) > 1 and row.between == " / " and not pairs[-1][0].better and math.isnan(pairs[-1][1].value):
         pairs.pop()
     texts = [number(*each) for each in pairs]
     numbers = [index for index, each in enumerate(pairs) if _is_number(*each)]

@@ -1,0 +1,125 @@
+"""Which crash trials a comparison has, and their times. A ``column`` is one of ``scorecard.csv``."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics.intervals import quantile
+from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES, SURVIVING_WAIT, WAITS
+from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, with_local_reads
+from consensus_bench.report.common.outcomes.fault_site import MOST_USERS
+from consensus_bench.report.common.outcomes.impact import times_by_seed
+from consensus_bench.report.common.setup.conditions import election_timeouts
+from consensus_bench.report.common.setup.groups import has_several_groups
+from consensus_bench.report.frames import Frame
+from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.memo import remembered
+
+INTERRUPTED_WAIT: Final = "failover_crashed_site_wait_ms"
+"""The key of the longest wait at the crashed site. Only ``crash_trials.csv`` has its values."""
+OWN_WORKLOAD: Final = "failover_own_workload_ms"
+"""The key of the surviving sites' downtime while clients retry. Only ``crash_trials.csv`` has its values."""
+GAPS: Final = ("failover_ms", "failover_worst_site_ms")
+"""The median of the longest gap at all sites at once, and at the worst-hit one."""
+_IN_TRIALS_WITH_RETRIES: Final = {INTERRUPTED_WAIT: "longest_wait_ms", OWN_WORKLOAD: "surviving_sites_ms"}
+
+
+def has_only_gaps(run: ComparisonFolder) -> bool:
+    """Whether the scorecard has the longest gaps between responses (``GAPS``) in place of the downtimes."""
+    measured = run.scorecard.dropna(axis="columns", how="all")
+    return GAPS[0] in measured and not any(name in measured for name in (*RECOVERIES, *WAITS))
+
+
+def keeps_workload(run: ComparisonFolder) -> bool:
+    """Whether the trials keep the user's workload where it matters, instead of a light load."""
+    return run.recorded.crash is not None and run.recorded.crash.keeps_workload
+
+
+def surviving_column(run: ComparisonFolder) -> str:
+    """Return the scorecard's column for the downtime at the surviving sites."""
+    return SURVIVING_SITES if keeps_workload(run) else RECOVERIES[0]
+
+
+def waiting_column(run: ComparisonFolder) -> str:
+    """Return the scorecard's column for the longest wait at the surviving sites."""
+    return SURVIVING_WAIT if keeps_workload(run) else WAITS[0]
+
+
+def has_surviving_sites(run: ComparisonFolder) -> bool:
+    """Whether any trial has measured a site whose replica survives. An interrupted run may have none as yet."""
+    metrics = run.scorecard_samples.reindex(columns=["metric"])["metric"]
+    return bool(metrics.isin([surviving_column(run), waiting_column(run)]).any())
+
+
+def shows_crashed_site(run: ComparisonFolder) -> bool:
+    """Its downtime often shows only the client timeout, so it is printed only if most users are there."""
+    is_for_most = run.recorded.crashed_share > MOST_USERS and not has_several_groups(run.recorded)
+    return is_for_most or not has_surviving_sites(run)
+
+
+@remembered
+def silenced_by_workload(run: ComparisonFolder) -> dict[str, list[float]]:
+    """Return the surviving sites' downtimes under the user's workload that the trials with unshared keys do not show.
+
+    A protocol is included if most of its trials have such a downtime, or if one is longer by a whole outage.
+    """
+    if keeps_workload(run):
+        return {}
+    unshared = trial_downtimes(run, RECOVERIES[0])
+    silenced = {}
+    for name, times in trial_downtimes(run, OWN_WORKLOAD).items():
+        if not (times and unshared[name]):
+            continue
+        keeps_serving = not quantile(sorted(unshared[name]), 0.5)
+        shown_ms = 0.0 if keeps_serving else max(unshared[name])
+        longer = [ms for ms in times if ms - shown_ms >= MIN_EXTRA_GAP_MS]
+        if 2 * len(longer) > len(times) or max(times) - shown_ms >= OUTAGE_MS:
+            silenced[name] = longer
+    return silenced
+
+
+def times_only_writes(run: ComparisonFolder) -> bool:
+    """Whether the crash trials left out the workload's reads, because local ones need no quorum."""
+    return bool(with_local_reads(run.recorded, run.protocols)) and run.recorded.workload.keys != "trace"
+
+
+def recovery_notes(run: ComparisonFolder) -> list[str]:
+    """Name the settings that the rows follow."""
+    crash = run.recorded.crash
+    if crash is None or not run.scorecard.reindex(columns=list(RECOVERIES)).notna().any(axis=None):
+        return []
+    return [election_timeouts(run.recorded), f"client timeout {crash.client_timeout_ms / 1000:g} s"]
+
+
+def headline_crashes(run: ComparisonFolder) -> Frame:
+    """Return the rows of ``crash_trials.csv`` for the surviving sites or, without any, for the crashed one.
+
+    There are none without that file, or if groups make the run compare waits.
+    """
+    trials = run.crash_trials
+    if not len(trials) or trials["downtime_ms"].isna().any():
+        return trials[:0]
+    other_sites, crashed_site, _ = RECOVERIES
+    if not trials["metric"].isin([other_sites, SURVIVING_SITES]).any():
+        return trials[trials["metric"] == crashed_site]
+    is_loaded = trials["metric"].eq(SURVIVING_SITES)
+    is_replaced = trials["protocol"].isin(trials.loc[is_loaded, "protocol"])
+    return trials[is_loaded | (trials["metric"].eq(other_sites) & ~is_replaced)]
+
+
+def times_of(run: ComparisonFolder, column: str) -> Frame:
+    """Return the ``protocol``, the ``seed`` and the ``value`` of each trial behind ``column``."""
+    samples = run.scorecard_samples
+    if column in _IN_TRIALS_WITH_RETRIES:
+        samples = run.crash_trials.rename(columns={_IN_TRIALS_WITH_RETRIES[column]: "value"})
+        column = RECOVERIES[1]
+    samples = samples.reindex(columns=["protocol", "seed", "metric", "value"]).dropna()
+    trials = samples[(samples["metric"] == column) & (samples["seed"] != "ALL")]
+    return trials[["protocol", "seed", "value"]].astype({"seed": int, "value": float})
+
+
+def trial_downtimes(run: ComparisonFolder, column: str) -> dict[str, list[float]]:
+    """Return each protocol's times. The number of trials differs."""
+    by_seed = times_by_seed(times_of(run, column), "value", run.protocols)
+    return {name: [*by_seed.get(name, {}).values()] for name in run.protocols}

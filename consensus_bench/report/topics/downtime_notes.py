@@ -1,0 +1,159 @@
+"""The fixed sentences below a table of downtimes, and the warnings on a fault's trials."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterator, Sequence
+from itertools import combinations
+from typing import Final
+
+import msgspec
+
+from consensus_bench.contract.text import joined
+from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics.outage_causes import usual_cause
+from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.answers.real_code import failover_caveats, imdea_caveats, leader_disk_caveats
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.notes import Note, as_notes, condition, open_question
+from consensus_bench.report.common.outcomes.caveats import with_local_reads
+from consensus_bench.report.common.outcomes.fault_site import MOST_USERS, share_at_fault, users_at
+from consensus_bench.report.common.outcomes.impact import FAULT_SITE, median_trial, worst_per_trial
+from consensus_bench.report.common.outcomes.trials import (
+    SATURATES,
+    has_measured_causes,
+    lacks_quorum,
+    usually_timed_out,
+)
+from consensus_bench.report.common.outcomes.verdicts import MISSED, not_ranked, weaker
+from consensus_bench.report.common.places import Places
+from consensus_bench.report.common.site_names import named_cause
+from consensus_bench.report.model import Row, Topic
+from consensus_bench.report.ranking import verdict
+from consensus_bench.report.topics.fault_trials import FaultTrials, by_protocol
+from consensus_bench.simulation.faults.kinds import AdminCommand
+
+_NEARLY: Final = 0.9
+
+
+def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
+    """Yield the sentences below the ``topic`` of these ``trials``."""
+    manifest = trials.manifest
+    medians = medians_of(topic.rows[0])
+    stalls_ms = {name: own["key_stall_ms"].max() for name, own in by_protocol(trials.whole, manifest).items()}
+    if trials.whole["leader_changes"].gt(0).any():
+        yield from family_notes(manifest)
+    yield from setting_notes(manifest, {name: ms for name, ms in medians.items() if stalls_ms.get(name) == 0})
+    yield from open_questions(topic)
+    yield from _waits(trials)
+    if trials.whole["end_state"].eq("unsettled").any():
+        yield condition("Some trials ended before the latency had settled.", "raise --duration or --settle.")
+
+    all_sites = trials.rows[trials.rows["site"].isin(trials.sites)]
+    if len(trials.groups) > 1 and (share := share_at_fault(all_sites, trials.shares)) > MOST_USERS:
+        yield condition(users_at(FAULT_SITE, share))
+
+    is_crash = trials.fault.kind == "crash"  # real code was measured under no other fault
+    caveats = [
+        *(failover_caveats(manifest, medians, stalls_ms) if is_crash else ()),
+        *imdea_caveats(manifest, medians),
+        *leader_disk_caveats(manifest, verdict(topic.rows[:1]).front, [msgspec.to_builtins(trials.fault)]),
+    ]
+    yield from as_notes(caveats, "caveat")
+
+
+def medians_of(row: Row) -> dict[str, float]:
+    """Return each protocol's first value."""
+    return {name: cell[0].value for name, cell in row.cells.items()}
+
+
+def family_notes(manifest: Manifest) -> Iterator[str]:
+    """Say how the families differ, if both are compared."""
+    names = [name for name in manifest.protocols if name in manifest.leaderless]
+    if 0 < len(names) < len(manifest.protocols):
+        verbs = "has no leader, so it needs" if len(names) == 1 else "have no leader, so they need"
+        yield f"{_names(names)} {verbs} no election."
+
+
+def setting_notes(manifest: Manifest, medians_ms: dict[str, float]) -> Iterator[str]:
+    """Name the settings that hide an outage or cause one. ``medians_ms`` must not be those of a stopped key."""
+    if with_local_reads(manifest, manifest.protocols) and manifest.workload.reads == 1:
+        yield "Local reads need no quorum, and the workload has no writes."
+    down = [name for name, ms in medians_ms.items() if 0 < ms < math.inf and name in manifest.leaderless]
+    if thrifty := [name for name in down if manifest.options_of(name).get("thrifty")]:
+        yield f"Under {_names(thrifty)}, a request first goes to only as many replicas as it needs (thrifty quorums)."
+    if fewer := weaker(manifest.tolerates):
+        yield f"{_names(fewer)} {'tolerates' if len(fewer) == 1 else 'tolerate'} fewer failures than the rest."
+
+
+def open_questions(topic: Topic, tail_flag: str = f"--runs {TRIALS_FOR_P95}") -> Iterator[Note]:
+    """Name the protocols whose trials were too few for their medians or, in a tie, for their tails."""
+    first = topic.rows[0]
+    duels = verdict(topic.deciding_rows).duels
+    pairs = [*combinations([name for name in first.cells if name not in topic.data.get("outcomes", ())], 2)]
+
+    def those_in(kind: str, among: Collection[str]) -> list[str]:
+        found = {name for pair in pairs if duels[pair].kind == kind and {*pair} <= {*among} for name in pair}
+        return [name for name in first.cells if name in found]
+
+    times = {name: [*cell[0].by_seed.values()] or [0] for name, cell in first.cells.items()}
+    varying = [
+        name for name, own in times.items() if min(own) > 0 and math.inf > max(own) > min(own) + MIN_EXTRA_GAP_MS
+    ]
+    if unclear := those_in("uncertain", first.cells):
+        yield open_question("trials", f"rank {_names(unclear)}")
+    elif (tied := those_in("tie", varying)) and min(len(times[name]) for name in tied) < TRIALS_FOR_P95:
+        yield open_question("trials", f"compare the tails of {_names(tied)}", tail_flag)
+
+
+def _waits(trials: FaultTrials) -> Iterator[Note]:
+    """Say who waits for a majority, or for the client timeout."""
+    manifest = trials.manifest
+    timeout_ms = manifest.scenario.client_timeout_ms
+    own = by_protocol(trials.worst, manifest)
+    if names := [name for name, rows in own.items() if lacks_quorum(rows, trials.column).mean() > 0.5]:
+        yield condition(f"Clients{_under(names, own)} wait for the fault to end, because no majority can serve them.")
+
+    whole = trials.whole if isinstance(trials.fault, AdminCommand) else trials.worst
+    is_lost = whole["retried"].gt(0) & whole["longest_wait_ms"].between(timeout_ms, math.inf, "left")
+    shares = (is_lost & (whole["downtime_ms"] < _NEARLY * timeout_ms)).groupby(whole["protocol"]).mean()
+    least = 0 if isinstance(trials.fault, AdminCommand) else 0.5
+    if names := [name for name in own if shares.get(name, 0) > least]:
+        yield condition(f"Lost requests{_under(names, own)} wait for the client timeout of {timeout_ms / 1000:g} s.")
+
+    retries_at_once = getattr(trials.fault, "connections", "") == "close" and not has_measured_causes(trials.rows)
+    if FAULT_SITE in trials.groups and not retries_at_once:
+        worst = worst_per_trial(trials.groups[FAULT_SITE], trials.column)
+        if names := [name for name in own if name in usually_timed_out(worst, trials.column, timeout_ms)]:
+            shortest_ms = min(median_trial(worst.loc[worst["protocol"] == name, trials.column]) for name in names)
+            effect = f"wait for the client timeout of {timeout_ms / 1000:g} s"
+            if has_measured_causes(worst) and shortest_ms < _NEARLY * timeout_ms:  # as when the replica restarts
+                effect = "recover sooner with a shorter client timeout"
+            yield condition(f"Clients of the faulty replica{_under(names, own)} {effect}.")
+
+
+def overloaded(trials: FaultTrials) -> list[str]:
+    """Return the protocols under which requests mostly pile up even before the fault, if they have a rival."""
+    own = by_protocol(trials.rows, trials.manifest) if len(trials.manifest.protocols) > 1 else {}
+    return [name for name, rows in own.items() if rows["overloaded"].mean() >= 0.5]
+
+
+def unranked_warnings(trials: FaultTrials, where: str = "") -> list[str]:
+    """Name the protocols whose trials say nothing about the fault. ``where`` is a phrase such as " with crash"."""
+    saturated = [name for name in overloaded(trials) if name not in trials.missed]
+    return [*not_ranked(saturated, SATURATES, where), *not_ranked([*trials.missed], MISSED, where)]
+
+
+def recorded_causes(trials: FaultTrials) -> dict[str, str]:
+    """Return each protocol's most frequent cause of a lasting outage. Live runs record none."""
+    own = by_protocol(trials.rows.dropna(subset="cause"), trials.manifest)
+    return {name: named_cause(usual_cause(rows["cause"]), Places(trials.manifest).city) for name, rows in own.items()}
+
+
+def _names(protocols: Sequence[str]) -> str:
+    return joined([*map(display_name, protocols)])
+
+
+def _under(protocols: Sequence[str], among: Collection[str]) -> str:
+    return "" if len(protocols) == len(among) else f" under {_names(protocols)}"

@@ -1,0 +1,178 @@
+"""A row of outages, with the parts and counts that explain it. ``trials`` has a row per protocol and seed."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.experiments.metrics.election_spread import election_spread_ms
+from consensus_bench.experiments.metrics.outcomes import two_outcomes
+from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.outcomes.downtime_phases import PARTS, UNDIVIDED, parts_at
+from consensus_bench.report.common.outcomes.impact import downtime, median_trial
+from consensus_bench.report.estimates import NOT_MEASURED, exact, of_trials
+from consensus_bench.report.frames import Frame, Series
+from consensus_bench.report.model import Estimate, Measure, Row
+from consensus_bench.report.topics.fault_trials import by_protocol, by_seed
+
+MAIN: Final = "failover"
+"""The condition of the sites that decide, and of whole trials."""
+PRAISE: Final = ("fares best", "fare best")
+TIME: Final = Measure(
+    key="", name="median", number=downtime, unit="s", words={0: "none", math.inf: "no recovery"},
+    resolution=MIN_EXTRA_GAP_MS, paired="sign",
+)  # fmt: skip
+COUNT: Final = Measure(key="trials", name="trials", number="{:,.0f}".format)
+_QUANTILES: Final = {"p50": ("median", 0.5), "p95": ("p95", 0.95), "max": ("worst", 1.0)}
+_RARELY: Final = 0.1
+_USUALLY: Final = 0.75
+"""A median is typical if the share of trials with an outage is outside these. Hiding an outage is the worse error."""
+
+
+def tail_of(trials: Frame) -> str:
+    """Name the statistic beside the median: "p95" if some protocol has enough trials, and otherwise "max"."""
+    return "p95" if trials.groupby("protocol").size().max() >= TRIALS_FOR_P95 else "max"
+
+
+def times_row(
+    trials: Frame,
+    manifest: Manifest,
+    column: str,
+    *,
+    condition: str,
+    label: str,
+    phrase: str = "",
+    statistics: Sequence[str] = ("p50", "max"),
+    is_ranked: bool = True,
+) -> Row:
+    """Give nearest-rank quantiles of the times in ``column``. Only the median is ever ranked."""
+    stem = column.removesuffix("_ms")
+    measures = tuple(
+        replace(
+            TIME,
+            key=f"{stem}_{each}_ms",
+            name=_QUANTILES[each][0],
+            noun=f"{_QUANTILES[each][0]} {stem.replace('_', ' ')}".replace("median longest", "typical longest"),
+            better="lower" if is_ranked and each == "p50" else "",
+        )
+        for each in statistics
+    )
+    cells = {
+        name: tuple(_quantile(by_seed(own, column), each, spread_ms(manifest, name)) for each in statistics)
+        for name, own in by_protocol(trials.dropna(subset=column), manifest).items()
+    }
+    return Row(condition=condition, label=label, phrase=phrase, measures=measures, cells=cells)
+
+
+def spread_ms(manifest: Manifest, protocol: str) -> float:
+    """Return the width of a protocol's range of election timeouts."""
+    return election_spread_ms([manifest.options_of(protocol)])
+
+
+def _quantile(times: Mapping[int, float], statistic: str, spread: float) -> Estimate:
+    if statistic == "max":
+        return Estimate(max(times.values()), by_seed=times)
+    if statistic == "p95" and len(times) < TRIALS_FOR_P95:
+        return NOT_MEASURED
+    found = of_trials(times, _QUANTILES[statistic][1], spread)
+    if found.low == -math.inf:
+        return replace(found, low=0)
+    # Random timeouts vary the length of an outage, but neither cause one nor remove one.
+    return replace(found, low=max(found.low, min(times.values()) / 2), high=found.high if any(times.values()) else 0)
+
+
+def doubted(row: Row, protocol: str, why: str, *, low: float = math.inf, high: float = -math.inf) -> Row:
+    """Widen the range of a protocol's first estimate, if it has one."""
+    if protocol not in row.cells:
+        return row
+    first, *rest = row.cells[protocol]
+    return replace(row, cells={**row.cells, protocol: (first.doubted(why, low=low, high=high), *rest)})
+
+
+def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, label: str, phrase: str = "") -> Row:
+    """Count the trials that ``is_counted`` marks, as in "8 of 75". With a ``phrase``, the headline quotes it."""
+    cells = {
+        name: (exact(own["is_counted"].sum()), exact(len(own)))
+        for name, own in by_protocol(trials.assign(is_counted=is_counted), manifest).items()
+    }
+    counted = replace(COUNT, key=f"{key}_trials", noun="number of trials")
+    return Row(
+        condition="", label=label, phrase=phrase, measures=(counted, COUNT), cells=cells, between=" of ",
+        is_quoted=bool(phrase),
+    )  # fmt: skip
+
+
+def has_any(row: Row) -> bool:
+    """Whether some protocol's first value is above zero."""
+    return any(first.value > 0 for first, *_ in row.cells.values())
+
+
+def explained(row: Row, trials: Frame, manifest: Manifest, column: str) -> Row:
+    """Add the parts of the median, and count the trials for which it does not speak."""
+    times = trials[column]
+    has_outage = count_row(trials, times > 0, manifest, "outage", "trials with an outage", "with an outage")
+    at_times = [name for name, (some, of) in has_outage.cells.items() if _RARELY <= some.value / of.value <= _USUALLY]
+    for name in at_times:
+        usual_ms = median_trial(times[(times > 0) & (trials["protocol"] == name)])
+        row = doubted(row, name, "only some trials have an outage", low=0, high=usual_ms)
+
+    details = [*_parts(trials, manifest)] if column == "downtime_ms" else []
+    details += [has_outage] if at_times else []
+    details += filter(has_any, _unusual_trials(trials, manifest, column))
+    return replace(row, details=(*details, *row.details))
+
+
+def phase_rows(trials: Frame, manifest: Manifest, column: str) -> list[Row]:
+    """Return the median and, with enough trials, the p95, each with its parts."""
+    rows = []
+    for statistic in ("p50", "p95") if tail_of(trials) == "p95" else ("p50",):
+        label = _QUANTILES[statistic][0]
+        row = times_row(trials, manifest, column, condition=MAIN, label=label, statistics=[statistic], is_ranked=False)
+        cells = {name: cell for name, cell in row.cells.items() if not math.isnan(cell[0].value)}
+        parts = (
+            _parts(trials[trials["protocol"].isin([*cells])], manifest, statistic) if column == "downtime_ms" else ()
+        )
+        rows.append(replace(row, cells=cells, details=tuple(parts)))
+    return rows
+
+
+def _parts(trials: Frame, manifest: Manifest, statistic: str = "p50") -> Iterator[Row]:
+    found = {name: parts_at(own, _QUANTILES[statistic][1]) for name, own in by_protocol(trials, manifest).items()}
+    found = {name: parts for name, parts in found.items() if parts.keys() - {UNDIVIDED}}
+    for part, key in PARTS.items():
+        if any(part in parts for parts in found.values()):
+            cells = {name: (exact(parts.get(part, 0)),) for name, parts in found.items()}
+            measure = replace(TIME, key=f"downtime_{statistic}_{key}_ms", name=part, words={})
+            yield Row(condition="", label=part, measures=(measure,), cells=cells, is_part=True)
+
+
+def _unusual_trials(trials: Frame, manifest: Manifest, column: str) -> Iterator[Row]:
+    elected = trials[trials["election_rounds"].notna()]
+    if column == "downtime_ms":
+        own = trials[trials["protocol"].isin(elected["protocol"])]
+        yield count_row(own, own["election_rounds"] > 1, manifest, "second_election", "trials with 2+ elections")
+
+    slow_from_ms = {name: slow["low_ms"] for name, (_, slow) in outcomes(trials, manifest, column).items()}
+    is_slow = trials[column] >= trials["protocol"].map(slow_from_ms).astype(float)
+    if (~is_slow & trials[column].gt(0) & trials["protocol"].isin([*slow_from_ms])).any():  # or it counts any outage
+        yield count_row(trials, is_slow, manifest, "long_outage", "far longer trials", "with a far longer outage")
+
+    is_down = trials[column].eq(math.inf)
+    if is_down.groupby(trials["protocol"]).nunique().gt(1).any():
+        yield count_row(trials, is_down, manifest, "unrecovered", "trials without recovery", "without a recovery")
+
+
+def outcomes(trials: Frame, manifest: Manifest, column: str) -> dict[str, list[dict[str, Any]]]:
+    """Describe the quick trials and the slow ones, for each protocol whose times fall into two such groups."""
+    times = {name: [*own[column].dropna()] for name, own in by_protocol(trials, manifest).items()}
+    groups = {name: two_outcomes(own) for name, own in times.items() if math.inf not in own}
+    return {
+        name: [{"trials": len(ms), "low_ms": ms[0], "high_ms": ms[-1]} for ms in own]
+        for name, own in groups.items()
+        if own
+    }
