@@ -21,7 +21,7 @@ from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
-from consensus_bench.report.winners.decision import ESTIMATE_ERROR
+from consensus_bench.report.topics.throughput import ESTIMATED
 
 _ZONES: Final = ["us-east-1:3"]
 _EUROPE: Final = ["Dublin", "London", "Milan"]
@@ -85,7 +85,7 @@ def main() -> int:
             limit_ops = 1e6 / (profile.execute_us + size * profile.byte_ns / 1000)
             ops = two_digits(_ops(estimate))
             error = ops / _measured_ops(given, estimate) - 1
-            is_miss = abs(error) > ESTIMATE_ERROR or ops > two_digits(limit_ops)
+            is_miss = abs(error) > ESTIMATED.error or ops > two_digits(limit_ops)
             misses += is_miss
             cells = f"{search.entry.label:7} {search.variant:10} {ops:6,.0f}/s {error:+5.0%}, limit {limit_ops:,.0f}/s"
             print(f"  {cells}{'  MISS' if is_miss else ''}", flush=True)

@@ -19,7 +19,7 @@ from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.report import load
 from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.winners.decision import ESTIMATE_ERROR
+from consensus_bench.report.topics.throughput import ESTIMATED
 from tools.results import (
     accuracy,
     capacity,
@@ -300,7 +300,7 @@ def test_the_documented_maximum_for_large_values_is_that_of_the_model() -> None:
     search = replace(capacity.search_of(row[0], 1), variant="unbatched")
     found = Findings(search, lambda run: measure(run)[0]).capacity
     assert int(row[7].replace(",", "")) == pytest.approx(found.ops, rel=0.05)
-    assert int(row[3].replace(",", "")) == pytest.approx(found.ops, rel=ESTIMATE_ERROR), "the bisection"
+    assert int(row[3].replace(",", "")) == pytest.approx(found.ops, rel=ESTIMATED.error), "the bisection"
 
 
 @pytest.mark.parametrize(("real_share", "status"), [(0.84, 1), (0.86, 0), (1.14, 0), (1.16, 1)])
@@ -326,9 +326,9 @@ def test_each_batched_maximum_is_within_the_stated_error_of_its_estimate() -> No
         assert [cell.split()[0] for cell in cells] == ["yes:", "no:"]
 
         served, served_in_overload = (int(cell.split()[1].replace(",", "")) for cell in cells)
-        offered = (1 - ESTIMATE_ERROR) * two_digits(estimate)
+        offered = (1 - ESTIMATED.error) * two_digits(estimate)
         assert served == pytest.approx(offered, rel=0.005)  # the arrivals are random
-        assert served_in_overload <= (1 + ESTIMATE_ERROR) * estimate
+        assert served_in_overload <= (1 + ESTIMATED.error) * estimate
 
 
 @pytest.mark.slow

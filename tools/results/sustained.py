@@ -21,12 +21,12 @@ from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Win
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.frames import Row, records
 from consensus_bench.report.load import load
-from consensus_bench.report.winners.decision import ESTIMATE_ERROR
+from consensus_bench.report.topics.throughput import ESTIMATED
 from consensus_bench.simulation.world import World
 from tools.results.pages import RESULTS, replace_block, table
 
 PAGE: Final = RESULTS / "sustained/sustained.md"
-_SHARES: Final = (1 - ESTIMATE_ERROR, 1 + ESTIMATE_ERROR)
+_SHARES: Final = (1 - ESTIMATED.error, 1 + ESTIMATED.error)
 _THRIFTY_SHARE: Final = 0.9
 """Thrifty EPaxos also gets this load, to show how near it is to the allowed error. It need not sustain it."""
 _SECONDS: Final = 16
