@@ -8,15 +8,14 @@ import pandas as pd
 import pytest
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.estimates import of_trials
-from consensus_bench.report.model import Measure, Row
+from consensus_bench.report.model import Row
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import availability_row
 from consensus_bench.report.topics.latency import MEAN, P99
 from consensus_bench.report.topics.latency_runs import LatencyRuns, latency_estimate
+from consensus_bench.report.topics.outage_times import times_row
 from consensus_bench.report.topics.throughput import searched_topic
 
-DOWNTIME = Measure(key="d", name="d", number=str, better="lower", resolution=100, paired="sign")
 NAMES = "abc"
 
 
@@ -61,15 +60,14 @@ def throughput(*samples):
 
 
 def downtime(*samples):
-    return row((DOWNTIME,), [(of_trials(dict(enumerate(ms)), 0.5, 1000),) for ms in samples])
+    return times_row(*_runs(samples, "downtime_ms"), "downtime_ms", condition="", label="", statistics=["p50"])
 
 
 def paired_downtime(later, equal, sooner):
     """With so many of their shared seeds, b recovers later than a, at the same time, and sooner."""
     delays = [200] * later + [0] * equal + [-10] * sooner
-    ours = {seed: 1000 + 100 * seed for seed in range(len(delays))}
-    theirs = {seed: ours[seed] + delays[seed] for seed in reversed(ours)}
-    return row((DOWNTIME,), [(of_trials(own, 0.5, 1000),) for own in (ours, theirs)])
+    ours = [1000 + 100 * seed for seed in range(len(delays))]
+    return downtime(ours, [ms + delay for ms, delay in zip(ours, delays, strict=True)])
 
 
 VERDICTS = [

@@ -29,7 +29,8 @@ def test_an_outlier_wins_falsely_and_hides_a_difference(difference, found):
 
 @pytest.mark.parametrize(("second_ms", "trials"), [(1000, 60), (2000, 10)])
 def test_an_experiment_stops_like_the_command(second_ms, trials):
-    assert calibration.as_failover({"first": [1000] * 200, "second": [second_ms] * 200}).samples == trials
+    stopped = calibration.as_failover({"first": [1000] * 200, "second": [second_ms] * 200})
+    assert [*map(len, stopped.values())] == [trials] * 2
 
 
 def test_a_longer_tail_keeps_the_median():
