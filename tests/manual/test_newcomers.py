@@ -29,6 +29,7 @@ from consensus_bench.experiments.runs import tables
 from consensus_bench.protocols import toolkit
 from consensus_bench.report.common.setup.fault_names import describe_fault
 from consensus_bench.report.compare.page.latency import latency_section
+from consensus_bench.report.document.blocks import tables_in, texts_in
 from consensus_bench.simulation.faults import Nemesis, parsing
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, MachineFault
@@ -110,9 +111,9 @@ def test_a_registered_metric_appears_in_the_report_of_an_older_run(monkeypatch):
     monkeypatch.setitem(SITE_METRICS, "retried_share", metric)
     monkeypatch.setattr(tables, "SUMMARY", (*tables.SUMMARY, "retried_share"))  # derived at import
     section = latency_section(consensus_bench.load(ROOT / "tests/report/older/compare"))
-    table = section.tables[0]
+    table = next(each for each in tables_in(section.blocks) if "retried" in each.columns)
     assert {row[0]: row[table.columns.index("retried")] for row in table.rows}["epaxos"] == "1.1%"
-    assert metric.meaning in " ".join(section.notes)
+    assert metric.meaning in texts_in(section.blocks)
 
 
 class NoisyNeighbour(MachineFault, frozen=True, kw_only=True, tag="noisy-neighbour"):

@@ -48,7 +48,10 @@ def latencies(ms, count, site="ALL"):
 def summary(protocol):
     for seed, site, metric in product(SEED, SITE, METRIC):
         ms = PROTOCOL[protocol] + SEED[seed] + SITE[site] + METRIC[metric]
-        yield latencies(ms, 5000, site) | {
+        cells = latencies(ms, 5000, site)
+        if site == "ALL":  # the mean follows from those of the sites
+            cells |= {f"{kind}sites_mean_ms": cells[f"{kind}mean_ms"] + 10 - SITE["ALL"] for kind in KIND}
+        yield cells | {
             "seed": seed, "site": site, "metric": metric, "throughput_ops": 500 - ms, "stuck_share": 0,
             "in_time_share": 1, "silence_ms": ms, "unanswered": 0, "given_up": 0,
         }  # fmt: skip

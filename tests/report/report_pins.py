@@ -4,28 +4,15 @@ import re
 from io import StringIO
 from unittest.mock import patch
 
-import msgspec
 from pinned_commands import describe_figure, marks, numbers
 from rich.console import Console
 
 from consensus_bench.report.compare import terminal
 from consensus_bench.report.compare.page.sections import sections
+from consensus_bench.report.document.blocks import figure_names
+from consensus_bench.report.document.markdown import page_markdown
 
 STYLE = ("linewidth", "markersize", "drawstyle", "alpha", "clip_on", "position", "rotation", "fontsize", "fontweight")
-
-
-def outline(value, name="", indent=""):
-    """Yield a line per text of nested sections, and per row of their tables."""
-    if isinstance(value, msgspec.Struct):
-        yield f"{indent}{name}"
-        for field in msgspec.structs.fields(value):
-            if getattr(value, field.name) != field.default:
-                yield from outline(getattr(value, field.name), field.name, indent + "  ")
-    elif isinstance(value, list) and name not in ("columns", "row"):
-        for item in value:
-            yield from outline(item, name.removesuffix("s"), indent)
-    else:
-        yield f"{indent}{name}: {sorted(value) if isinstance(value, frozenset) else value}"
 
 
 def texts(run):
@@ -33,7 +20,8 @@ def texts(run):
     with patch.object(terminal, "load", lambda _: run):  # so that the page reuses what is remembered
         terminal.print_summary(run.folder, console)
         terminal.print_details(run.folder, console)
-    page = outline([part for part in sections(run) if part.key != "settings"], "sections")
+    parts = [part for part in sections(run) if part.key != "settings"]
+    page = page_markdown("", parts, dict.fromkeys(figure_names(parts), "")).splitlines()
     return "\n".join([console.file.getvalue(), *page, ""]).replace(str(run.folder), "FOLDER")
 
 

@@ -7,16 +7,19 @@ import known_runs as known
 import matplotlib.pyplot as plt
 import pandas as pd
 import pytest
+from comparison_rows import lines
 from known_runs import US
+from msgspec.structs import replace
 from rich.console import Console
 
 from consensus_bench.report import load
 from consensus_bench.report.compare import write
 from consensus_bench.report.compare.plots.metrics import metrics_figure
 from consensus_bench.report.compare.samples.recovery import crash_causes
-from consensus_bench.report.compare.terminal import bottlenecks_of, print_conclusions
-from consensus_bench.report.compare.text.rows import score_rows
+from consensus_bench.report.compare.summary import shown_topics
+from consensus_bench.report.compare.terminal import print_conclusions
 from consensus_bench.report.memo import remembering
+from consensus_bench.report.model import Facts
 
 
 @pytest.fixture(scope="module")
@@ -25,18 +28,23 @@ def comparison(tmp_path_factory):
         yield known.write(tmp_path_factory.mktemp("compare"))
 
 
-def test_only_the_block_of_a_changed_row_is_printed_again(comparison):
-    printed = [row for row in score_rows(comparison) if row.topic != "throughput"]
-    out = StringIO()
-    print_conclusions(comparison, Console(file=out, width=80), printed)
-    assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == ["THROUGHPUT"]
+def with_other_maxima(row, factor):
+    return replace(row, cells={name: (replace(ops, value=factor * ops.value),) for name, (ops,) in row.cells.items()})
 
 
-@pytest.mark.parametrize(("earlier", "blocks"), [({}, []), ({"raft": "TCP window"}, ["THROUGHPUT"])])
-def test_a_bottleneck_that_the_load_sweep_changes_is_corrected(comparison, earlier, blocks):
-    out = StringIO()
-    print_conclusions(comparison, Console(file=out), score_rows(comparison), bottlenecks_of(comparison) | earlier)
-    assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == blocks
+@pytest.mark.parametrize(
+    ("change", "is_corrected"),
+    [
+        (lambda row: with_other_maxima(row, 1.1), False),
+        (lambda row: with_other_maxima(row, 1.3), True),
+        (lambda row: replace(row, details=(Facts("limited by", {"raft": "TCP window"}),)), True),
+    ],
+)
+def test_only_a_topic_that_the_load_sweep_changes_is_printed_again(comparison, change, is_corrected):
+    latency, throughput, failover = shown_topics(comparison)
+    earlier = replace(throughput, rows=tuple(map(change, throughput.rows)))
+    print_conclusions(comparison, Console(file=(out := StringIO()), width=80), [latency, earlier, failover])
+    assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == ["THROUGHPUT"] * is_corrected
 
 
 def test_a_detection_that_outlasts_the_downtime_is_not_given_as_its_cause(comparison):
@@ -53,10 +61,8 @@ def test_a_tail_on_which_the_seeds_disagree_is_marked(tmp_path):
         rows = frames["summary"]
         rows.loc[rows["protocol"].eq("epaxos") & rows["seed"].eq(2), ["p99_ms", "sites_p99_ms"]] *= 2
 
-    with remembering():
-        rows = score_rows(known.write(tmp_path, (known.summary,), with_one_slow_seed))
-    marked = {name for row in rows for name, cell in row.cells.items() if "~" in cell}
-    assert marked == {"epaxos"}
+    run = known.write(tmp_path, (known.summary,), with_one_slow_seed)
+    assert lines(run)["2 % on the hot key"] == ["213 / 266", "113 / ~166"]
 
 
 def test_a_custom_metric_is_shaded_with_the_faults_of_its_seed(comparison, monkeypatch):

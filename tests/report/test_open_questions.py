@@ -7,20 +7,10 @@ import run_folder
 
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.answers.open_questions import open_in_downtime, open_in_latency
+from consensus_bench.report.answers.open_questions import open_in_downtime
 from consensus_bench.report.failover.conclusions import rough_medians
 from consensus_bench.report.topics.saturation import RESOURCE_NAMES, full_resources
 from consensus_bench.report.winners.downtime import decide_downtime
-from consensus_bench.report.winners.latency import Latencies, Standing, decide_latency, tail_name
-
-
-def statistic(name, values, spread=0.0):
-    ms = dict(zip("abc", values, strict=False))
-    by_seed = {
-        each: {seed: ms[each] * (1 + spread * seed * sign) for seed in (-1, 0, 1)}
-        for each, sign in zip(ms, (1, -1, 1), strict=False)
-    }
-    return Latencies(name, ms, by_seed)
 
 
 def manifest(rate=0, **scenario):
@@ -33,56 +23,6 @@ def manifest(rate=0, **scenario):
 def advice(notes):
     assert all(note.kind == "condition" for note in notes)  # a build may fail on warnings
     return [note.advice for note in notes]
-
-
-@pytest.mark.parametrize(
-    ("means", "p90s", "p99s", "kind"),
-    [
-        ((119, 165), (171, 282), (304, 286), "uncertain"),
-        ((119, 165), (171, 282), (299, 286), "win"),
-        ((165, 165), (171, 282), (280, 286), "uncertain"),  # its only lead would be gone
-        ((165, 165), (171, 282), (200, 286), "win"),
-        ((165, 165), (282, 282), (286, 400), "uncertain"),
-        ((165, 165), (282, 282), (286, 300), "tie"),
-    ],
-)
-def test_a_rough_p99_that_points_the_other_way_withholds_the_verdict(means, p90s, p99s, kind):
-    decision = decide_latency(statistic("mean", means), statistic("p90", p90s), Standing(), statistic("p99", p99s))
-    assert (decision.kind, bool(decision.winners)) == (kind, kind == "win")
-    assert advice(open_in_latency(manifest(), decision)) == ["raise --duration."] * (kind == "uncertain")
-    assert advice(open_in_latency(manifest(faults=[{}]), decision)) == ["raise --runs."] * (kind == "uncertain")
-
-
-def test_so_does_one_in_the_worst_seed():
-    p99s = Latencies("p99", {"a": 293, "b": 286}, {"a": {1: 326, 2: 235, 3: 317}, "b": {1: 286, 2: 284, 3: 287}})
-    decision = decide_latency(statistic("mean", (118, 165)), statistic("p90", (163, 282)), Standing(), p99s)
-    assert (decision.kind, decision.undecided) == ("uncertain", "tail")
-
-
-@pytest.mark.parametrize(("means", "p99s"), [((109, 165), (164, 289)), ((165, 165), (286, 286))])
-def test_too_few_operations_for_a_p90_give_no_win_or_tie(means, p99s):
-    decision = decide_latency(statistic("mean", means), None, Standing(), statistic("p99", p99s))
-    assert (decision.kind, advice(open_in_latency(manifest(), decision))) == ("uncertain", ["raise --duration."])
-
-
-def test_nor_do_they_lack_a_note_if_only_one_seed_served_every_site():
-    means = Latencies("mean", {"a": 131, "b": 165}, {"a": {1: 160}, "b": {1: 165}})
-    assert advice(open_in_latency(manifest(), decide_latency(means, None, Standing()))) == ["raise --duration."]
-
-
-@pytest.mark.parametrize(
-    ("means", "spread", "expected"), [((80, 100), 0.3, ["raise --runs."]), ((100, 104, 108), 0, [])]
-)
-def test_more_seeds_are_advised_only_if_they_can_decide(means, spread, expected):
-    decision = decide_latency(statistic("mean", means, spread), statistic("p99", [200] * len(means)), Standing())
-    assert decision.kind == "uncertain"
-    assert advice(open_in_latency(manifest(), decision)) == expected
-
-
-@pytest.mark.parametrize(("spread", "expected"), [(0.3, ["raise --runs."]), (0, [])])
-def test_a_trade_off_says_if_one_side_may_be_noise(spread, expected):
-    decision = decide_latency(statistic("mean", (120, 165)), statistic("p99", (328, 286), spread), Standing())
-    assert (decision.kind, advice(open_in_latency(manifest(), decision))) == ("trade-off", expected)
 
 
 def spread_over(count, low_ms, high_ms):
@@ -116,15 +56,6 @@ def test_an_open_question_names_only_the_protocols_that_it_is_about(count):
 def test_the_advice_on_a_tail_follows_the_trials_of_those_that_tie():
     trials = {"a": [*spread_over(97, 1000, 1400), *[3000] * 3], "b": spread_over(100, 1000, 1400), "c": [0] * 10}
     assert advice(open_in_downtime(decide_downtime(trials, spread_ms=1000))) == ["raise --runs."]
-
-
-@pytest.mark.parametrize(
-    ("median_ms", "share", "kind"), [(5.3, 0.93, "not ranked"), (3.3, 0.93, "tie"), (5.3, 0.9999, "tie")]
-)
-def test_an_outage_under_all_protocols_makes_no_tie_of_unlike_medians(median_ms, share, kind):
-    standing = Standing(availability={"a": share, "b": share}, medians={"a": 3.2, "b": median_ms})
-    assert decide_latency(statistic("mean", (194, 200)), statistic("p99", (3660, 3670)), standing).kind == kind
-    assert tail_name(decide_latency(statistic("mean", (194, 200)), None, standing)) == ""
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import known_runs as known
 import pandas as pd
 import pytest
 from checking_helpers import slow_if
+from comparison_rows import lines
 from released import unpack
 
 from consensus_bench.report.answers.real_code import FAILOVER_CAVEAT
@@ -24,7 +25,7 @@ def printed(run):
 
 @pytest.mark.parametrize(
     ("earlier", "is_printed"),
-    [((), False), slow_if(True, ("mean_ms",), True), slow_if(True, ("p99_ms", "sites_p99_ms"), True)],
+    [((), False), slow_if(True, ("mean_ms", "sites_mean_ms"), True), slow_if(True, ("p99_ms", "sites_p99_ms"), True)],
 )
 def test_the_commit_latency_is_printed_if_one_protocol_commits_earlier(tmp_path, earlier, is_printed):
     def edit(frames):
@@ -34,27 +35,8 @@ def test_the_commit_latency_is_printed_if_one_protocol_commits_earlier(tmp_path,
         summary.loc[is_commit & (summary["protocol"] == "epaxos"), [*earlier]] -= 1
 
     run = known.write(tmp_path, (known.summary, known.bounds), edit)
-    rows = printed(run)
-    assert ("commit_mean_ms" in rows, "commit_p99_ms" in rows) == (is_printed, is_printed)
-    assert [key for key, row in rows.items() if row.heading] == ["commit_mean_ms" if is_printed else "execute_mean_ms"]
+    assert ("commit only" in lines(run)) == is_printed
     assert run.scores.loc["raft", "commit_mean_ms"] == 213
-
-
-@pytest.mark.parametrize(
-    ("leaderless", "extra_ms", "is_printed"),
-    [([], 0, False), slow_if(True, [], 10, True), slow_if(True, ["epaxos"], 0, True)],
-)
-def test_a_busier_hot_key_is_printed_if_it_could_matter(tmp_path, leaderless, extra_ms, is_printed):
-    """Under a leader it can: quorum reads and early responses wait for conflicting writes."""
-
-    def edit(frames):
-        for protocol, ms in known.PROTOCOL.items():
-            rows = f"workload == 'hot_key' and protocol == '{protocol}'"
-            known.change(frames["workloads"], rows, sites_mean_ms=ms + 13, sites_p99_ms=ms + 66 + extra_ms)
-
-    run = known.write(tmp_path, (known.summary, known.bounds, known.workloads), edit, leaderless=leaderless)
-    assert ("hot_key_mean_ms" in printed(run)) == is_printed
-    assert run.scores.loc["raft", "hot_key_mean_ms"] == 213
 
 
 @pytest.mark.slow
@@ -117,7 +99,7 @@ def test_a_difference_that_rounds_to_zero_is_significant_only_if_the_latencies_a
         for protocol, ms in {"raft": raft_ms, "epaxos": epaxos_ms}.items():
             known.change(frames["summary"], f"protocol == '{protocol}'", mean_ms=ms, sites_mean_ms=ms)
 
-    [row] = differences(known.write(tmp_path, (known.summary, known.bounds), edit)).tables[0].rows
+    [row] = differences(known.write(tmp_path, (known.summary, known.bounds), edit))[0].rows
     assert row[-1].startswith("significant") == is_significant
 
 

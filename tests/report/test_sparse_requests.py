@@ -2,12 +2,11 @@
 
 import pandas as pd
 import pytest
+from comparison_rows import printed
 
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
 from consensus_bench.report.common.outcomes.caveats import has_sparse_requests
-from consensus_bench.report.compare.text.conclusions import answers
-from consensus_bench.report.compare.text.rows import printed_rows, score_rows
 from consensus_bench.report.study.values import StudyValues
 
 CRASH = {"sites": ["Virginia", "Ohio", "Oregon"], "fault": "crash:leader@6+3", "jobs": 1}
@@ -35,9 +34,8 @@ def test_the_sites_beside_the_busiest_must_send_often(workload, site_ops, expect
 def test_a_comparison_gives_the_gap_at_all_sites_only_if_it_is_an_outage(tmp_path, rate, is_printed):
     consensus_bench.compare(rate=rate, protocols=["raft", "epaxos"], no_sweeps=True, out=tmp_path, **CRASH)
     run = consensus_bench.load(tmp_path)
-    keys = {row.key for row in printed_rows(score_rows(run))}
-    assert ("silence_ms" in keys, "site_silence_ms" in keys) == (is_printed, True)
-    assert any("no client" in cause for cause in answers(run)[0].causes) == is_printed
+    keys = {key for _, key in printed(run)}
+    assert ("outage_ms" in keys, "site_outage_ms" in keys) == (is_printed, True)
     assert (run.scores.loc["epaxos", "silence_ms"] < 500) == is_printed
 
 
@@ -51,9 +49,9 @@ def test_a_study_gives_that_gap_only_in_its_busy_rows(tmp_path):
 def test_both_commands_explain_a_tie_that_only_an_outage_causes(tmp_path):
     crash = {"sites": ["Tokyo:3"], "fault": "crash:follower@4+4", "protocols": ["raft", "epaxos"], "jobs": 1}
     compared = consensus_bench.compare(rate=2, no_sweeps=True, out=tmp_path / "compare", **crash)
-    [answer] = answers(consensus_bench.load(tmp_path / "compare"))
-    assert answer.decision.kind == "not ranked" and "outage" in answer.text
+    [answer] = compared.winners
+    assert answer["kind"] == "not ranked" and "timeout" in answer["text"]
     assert "median_ms" not in " ".join(compared.scores.columns)
 
     studied = consensus_bench.study(vary={"rate": [2]}, out=tmp_path / "study", **crash)
-    assert sum("medians differ" in note for note in studied.notes) == 1
+    assert [each["kind"] for each in studied.winners] == ["not ranked"]

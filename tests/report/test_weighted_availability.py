@@ -7,7 +7,6 @@ from pytest import approx
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
-from consensus_bench.report.compare.samples.exclusions import standing_of
 
 CUT_OFF = {
     "sites": "Virginia,Dublin,Tokyo", "protocols": "epaxos", "clients": 1, "conflict": 0, "runs": 1, "duration": 9,
@@ -33,7 +32,7 @@ def test_each_run_weights_the_sites_that_it_measured(shares, divides_rate, expec
 def test_a_comparison_ranks_by_it_and_keeps_the_stored_column(tmp_path):
     result = consensus_bench.compare(**CUT_OFF, client_sites="Virginia=8,Dublin,Tokyo", no_sweeps=True, out=tmp_path)
     assert result.scores["in_time_share"].item() == approx(0.6, abs=0.02)
-    assert [*standing_of(result.run).availability_by_seed["epaxos"].values()] == approx([0.6], abs=0.02)
+    assert result.winners[0]["values"]["availability"] == approx({"epaxos": 0.6}, abs=0.02)
     assert result.summary.query("site == 'ALL'")["in_time_share"].mean() == approx(5 / 6, abs=0.02)
 
 

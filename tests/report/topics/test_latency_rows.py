@@ -181,3 +181,19 @@ def test_the_plain_mean_of_a_stored_table_is_the_reported_one(weighted, expected
     migrated = migrate_latencies(rows, {"a": 3, "b": 1})
     assert [*migrated["mean_ms"]] == pytest.approx([100, 300, expected], nan_ok=True)
     assert migrate_latencies(migrated, {"a": 3, "b": 1}).equals(migrated)
+
+
+@pytest.mark.parametrize(
+    ("epaxos", "scenario", "expected"),
+    [
+        (([60, 100, 110], 200), {}, "raise --runs."),
+        ((80, [200, 260, 300]), {}, "raise --runs."),
+        ((80, 260), {}, ""),
+        ((80, 150, {"count": 30}), {}, "raise --duration."),
+        ((80, 150, {"count": 30}), {"faults": [{"kind": "crash"}]}, "raise --runs."),
+    ],
+)
+def test_an_open_question_names_the_flag_that_can_decide_it(epaxos, scenario, expected):
+    runs = runs_of(manifest={"scenario": scenario}, raft=(100, 200), epaxos=epaxos)
+    assert advice(runs) == expected
+    assert {note.kind for note in latency_notes(runs, latency_topic(runs).deciding_rows)} <= {"condition"}

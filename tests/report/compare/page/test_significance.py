@@ -26,6 +26,7 @@ from consensus_bench.report import load
 from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
 from consensus_bench.report.compare.page.significance import differences, speedup_summary
 from consensus_bench.report.compare.samples.warmup import transient_length, warm_up
+from consensus_bench.report.document.blocks import tables_in
 
 PAIRS = st.lists(st.tuples(*[st.floats(1, 1000)] * 2), min_size=2, max_size=8)
 
@@ -113,7 +114,7 @@ def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
     paxos = [line for line in text if line.startswith("paxos")]
     (folder / "summary.csv").write_text("\n".join([text[0], *paxos, *(f"raft{line[5:]}" for line in paxos)]))
     assert mentions(speedup_summary(load(folder)), "paxos", "Raft", NOT_SIGNIFICANT)
-    pairs, percentiles = differences(load(folder)).tables
+    pairs, percentiles = tables_in(differences(load(folder)))
     assert pairs.rows[0][-1] == NOT_SIGNIFICANT
     assert pairs.rows[0][1] == "0.0"
     assert all("±" in cell for cell in percentiles.rows[0][1:])
@@ -126,7 +127,7 @@ def test_a_significant_difference_is_sized_but_not_ranked(tmp_path: Path, factor
     run = load(run_folder.write(tmp_path))
     is_raft = run.summary["protocol"] == "raft"
     run.summary.loc[~is_raft, "mean_ms"] = factor * run.summary.loc[is_raft, "mean_ms"].to_numpy()
-    cell = differences(run).tables[0].rows[0][-1]
+    cell = tables_in(differences(run))[0].rows[0][-1]
     assert cell.startswith("significant") and cell.endswith(f"{size} 5 %")
 
 
@@ -149,5 +150,5 @@ def test_a_short_warm_up_is_reported(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("seeds", "is_tested"), [(3, False), (6, True)])
 def test_medians_without_an_interval_are_not_called_alike(seeds, is_tested, tmp_path, monkeypatch):
     monkeypatch.setattr("consensus_bench.report.compare.page.significance._uses_medians", lambda _: True)
-    [row] = differences(load(run_folder.write(tmp_path, ("paxos", "raft"), seeds=seeds))).tables[0].rows
+    [row] = tables_in(differences(load(run_folder.write(tmp_path, ("paxos", "raft"), seeds=seeds))))[0].rows
     assert (row[-1].startswith("significant"), row[-1] == "not tested") == (is_tested, not is_tested)

@@ -14,7 +14,7 @@ from consensus_bench.report.memo import remembering
 @remembering()
 def test_each_site_has_its_mean_its_tail_and_its_round_trips(tmp_path):
     topology = {"rtt_ms": {"sites": [US, EU], "matrix": [[0, 60], [80, 0]]}}
-    times, trips = sites_section(known.write(tmp_path, [known.summary], topology=topology)).headline
+    times, trips = sites_section(known.write(tmp_path, [known.summary], topology=topology)).blocks[:2]
     assert times.columns[1:] == ["Raft", "EPaxos"]
     assert times.rows == [[US, "203 / 250", "103 / 150"], [EU, "243 / 290", "143 / 190"]]
     assert trips.rows == [[US, "", "70"], [EU, "70", ""]]
@@ -25,18 +25,22 @@ def test_each_site_has_its_mean_its_tail_and_its_round_trips(tmp_path):
     ("seed", "values", "row"),
     [
         ("1", {"p99_ms": 400, "sites_p99_ms": 400}, [EU, "243 / 290", "143 / ~190"]),
-        ("ALL", {"count": 999}, [f"{EU} (p90)", "243 / 260", "143 / 160"]),
-        ("ALL", {"count": 9}, [f"{EU} (mean)", "243", "143"]),
-        ("ALL", {"count": 0, "mean_ms": math.nan}, [EU, "243 / 290", "n/a"]),
-        ("ALL", {"mean_ms": math.inf}, [EU, "243 / 290", "unbounded"]),
-        ("ALL", {"in_time_share": 0.5}, [EU, "243 / 290", "143 / 190 (50.0% within 1 s)"]),
+        ("ALL", {"count": 999}, [EU, "243 / 290", "143 / ~190"]),
+        ("ALL", {"count": 0, "mean_ms": math.nan, "p99_ms": math.nan}, [EU, "243 / 290", "n/a"]),
+        ("ALL", {"mean_ms": math.inf, "p99_ms": math.inf}, [EU, "243 / 290", "unbounded"]),
     ],
 )
 def test_a_doubtful_value_changes_only_its_own_site(tmp_path, seed, values, row):
     run = known.write(tmp_path, [known.summary])
     change(run.summary, f"protocol == 'epaxos' and site == '{EU}' and seed == '{seed}'", **values)
     with remembering():
-        assert sites_section(run).headline[0].rows == [[US, "203 / 250", "103 / 150"], row]
+        assert sites_section(run).blocks[0].rows[:2] == [[US, "203 / 250", "103 / 150"], row]
+
+
+def test_a_site_with_an_outage_also_has_its_availability(tmp_path):
+    run = known.write(tmp_path, [known.summary])
+    change(run.summary, f"protocol == 'epaxos' and site == '{EU}'", in_time_share=0.5)
+    assert [row[1:] for row in sites_section(run).blocks[0].rows[2:]] == [["100 %", "50.0 %"]]
 
 
 def test_a_region_outside_the_scenario_has_its_city(tmp_path):

@@ -9,11 +9,9 @@ import pytest
 import run_folder
 
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
-from consensus_bench.report import load
 from consensus_bench.report.compare.reader import ComparisonRun
 from consensus_bench.report.compare.samples.decisions import throughput_decision
 from consensus_bench.report.compare.samples.recovery import OWN_WORKLOAD, silenced_by_workload
-from consensus_bench.report.compare.samples.workloads import by_workload, choices_tables
 from consensus_bench.report.compare.text.conclusions import answers
 from consensus_bench.report.compare.text.crash_verdict import crash_answers
 from consensus_bench.report.compare.text.deviations import deviation_lines, sweep_deviation_lines
@@ -177,19 +175,6 @@ def test_an_unbatched_estimate_is_not_labelled_as_batched(best, says_batching, t
     row = rows_on(compared(tmp_path, best=best), "throughput")["max_throughput_best_ops"]
     assert row.label.strip() == ("with batching" if says_batching else "with the best options")
     assert row.values == {"raft": 970, "epaxos": 970}
-
-
-@pytest.mark.parametrize(
-    ("count", "read_percent", "is_shown"), [(590, 95, False), (610, 95, True), (29, 0, False), (30, 100, True)]
-)
-def test_a_row_needs_thirty_writes(count, read_percent, is_shown, tmp_path) -> None:
-    run = load(run_folder.write(tmp_path))
-    rows = [(name, seed, n) for name, n in (("raft", count), ("epaxos", 5000)) for seed in ("1", "ALL")]
-    times = dict.fromkeys(["sites_mean_ms", "sites_p90_ms", "sites_p99_ms"], 9.0)
-    run.workloads = pd.DataFrame(rows, columns=["protocol", "seed", "count"]).assign(
-        workload="best_reads", read_percent=read_percent, reads="lease", leader="", **times
-    )
-    assert ("best_reads" in [row.key for row in by_workload(run)]) == bool(choices_tables(run)) == is_shown
 
 
 @pytest.mark.parametrize(("unbatched_ops", "kind"), [(900.0, "tie"), (600.0, "depends on options")])

@@ -7,7 +7,7 @@ from matplotlib.figure import Figure
 
 from consensus_bench.report.common.drawing.chart_data import chart_data
 from consensus_bench.report.compare.plots.figures import CHARTS
-from consensus_bench.report.compare.text.part_names import part_names, phase_names
+from consensus_bench.report.compare.samples.latency_rows import distance_name, phase_names
 from consensus_bench.report.memo import remembering
 
 
@@ -20,7 +20,7 @@ from consensus_bench.report.memo import remembering
     ],
 )
 def test_the_propagation_delay(tmp_path, changes, name):
-    assert part_names(known.write(tmp_path, [known.summary], **changes))["distance_ms"] == name
+    assert distance_name(known.write(tmp_path, [known.summary], **changes)) == name
 
 
 @pytest.mark.parametrize(

@@ -11,5 +11,5 @@ def test_a_full_link_is_not_blamed_on_the_warm_up(tmp_path):
     run = consensus_bench.compare(**given, rate=100, no_sweeps=True, jobs=1, out=tmp_path)
     served_ops = run.summary.query("site == 'ALL' and metric == 'execute'")["throughput_ops"].iloc[0]
     assert served_ops < 90
-    assert any(f"{served_ops:.0f} of 100 ops/s" in note.fact for note in run.notes)
+    assert any(f"100 ops/s, but serves {served_ops:.0f}" in note.fact for note in run.notes)
     assert not any("--warmup" in note.advice for note in run.notes)
