@@ -224,6 +224,8 @@ def table(rows):
 def write(folder, sources=MAIN + SWEEPS, edit=lambda _: None, **changes):
     """Write a table per source, after ``edit`` has seen them by name. ``changes`` are merged into the manifest."""
     frames = {rows.__name__: table(rows) for rows in sources}
+    if "summary" in frames and not changes.get("workload", {}).get("reads"):
+        frames["summary"] = frames["summary"].drop(columns=frames["summary"].filter(regex="^read_"))
     edit(frames)
     for name, frame in frames.items():
         if name in ("operations", "timeline") and changes.get("kind") != "failover":

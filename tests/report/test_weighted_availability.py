@@ -10,7 +10,7 @@ from consensus_bench.report.common.outcomes.weighted_availability import availab
 
 CUT_OFF = {
     "sites": "Virginia,Dublin,Tokyo", "protocols": "epaxos", "clients": 1, "conflict": 0, "runs": 1, "duration": 9,
-    "faults": ["pause:Virginia@2+4"], "jobs": 1,
+    "faults": ["pause:Virginia@2+4"], "client_timeout": 10_000, "jobs": 1,
 }  # fmt: skip
 """Virginia is down for half of the 8 measured seconds, and the others never."""
 

@@ -92,7 +92,7 @@ def load_runs(levels: Frame, manifest: Manifest, kind: str = "") -> Topic:
     ]
     rows = []
     for level in records(levels):
-        has_tail = level["count"] >= MIN_SAMPLES["p99_ms"] or math.isinf(level["p50_ms"])
+        has_tail = not level["count"] < MIN_SAMPLES["p99_ms"] or math.isinf(level["p50_ms"])
         values = [level["offered_ops"], level["throughput_ops"], level["p50_ms"]]
         values += [level["p99_ms"] if has_tail else math.nan, level["utilisation"]]
         measures = (_OFFERED, _ACHIEVED, *latencies, _UTILIZATION)
