@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
-from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Metric
-from consensus_bench.experiments.metrics.weighted import mean_by_share
+from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Metric, samples_needed
+from consensus_bench.experiments.metrics.weighted import WEIGHTED_COLUMNS, mean_by_share
 from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.experiments.runs.saved_settings import setups_in
@@ -45,6 +45,8 @@ OF_KIND: Final[dict[str, dict[str, Metric]]] = {
 METRICS: Final = {name: each for table in (*OF_KIND.values(), BY_PROTOCOL.metrics) for name, each in table.items()}
 
 _WEIGHTED: Final = (*SCORECARD_LATENCIES, *variants(SCORECARD_LATENCIES))
+_BY_SHARE: Final = "sites weighted by share"
+_BY_OPERATION: Final = "over all operations"
 _DOWNTIMES_BY_KIND: Final = {
     "failover": ("downtime_ms", "other_sites_ms", "key_stall_ms", "elect_ms"),
     "compare": tuple(name for name in DOWNTIMES if name not in (*WAITS, *UNDER_WORKLOAD)),
@@ -63,7 +65,7 @@ class Compared(NamedTuple):
     by_site: Frame | None
     """In a comparison, the same for each client site, which is the last level of the index."""
     definitions: dict[str, str]
-    """How each of the scorecard's latencies weights the sites."""
+    """How each latency weights the sites."""
 
 
 def read_compared(folder: Path) -> Compared:
@@ -93,6 +95,7 @@ def read_compared(folder: Path) -> Compared:
     reported = list[Series]()
     if kind == "compare":
         by_site = frame[frame["site"] != "ALL"].set_index([*keys, "seed", "site"])[list(metrics)]
+        definitions |= _percentile_definitions(frame)
         shares = _recorded(folder).shares
         reported += _weighted(frame, [*keys, "seed"], shares or {}, has_percentiles=command == "study")
         frame = frame[frame["site"] == "ALL"]
@@ -253,7 +256,13 @@ def _scorecard(run: ComparisonFolder) -> Iterator[Series]:
     yield from (by_seed(searches[rows], "max_throughput_ops", name) for name, rows in selected.items() if rows.any())
 
 
+def _percentile_definitions(rows: Frame) -> dict[str, str]:
+    """A table without ``sites_`` percentiles has them over all operations. A mean is converted on loading."""
+    percentiles = {name: plain for name, plain in WEIGHTED_COLUMNS.items() if samples_needed(plain)}
+    is_weighted = rows.filter([*percentiles]).notna().any(axis=None)
+    return dict.fromkeys(percentiles.values(), _BY_SHARE if is_weighted else _BY_OPERATION)
+
+
 def _scorecard_definitions(run: ComparisonFolder) -> dict[str, str]:
     is_weighted = SCORECARD_LATENCIES[0] in _samples(run)  # those of a replayed trace are not
-    latency = "sites weighted by share" if is_weighted else "over all operations"
-    return dict.fromkeys(_WEIGHTED, latency)
+    return dict.fromkeys(_WEIGHTED, _BY_SHARE if is_weighted else _BY_OPERATION)

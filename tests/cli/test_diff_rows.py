@@ -1,4 +1,4 @@
-"""``diff`` prints a commit latency or an unweighted one only if it regresses."""
+"""``diff`` prints a commit latency or a further percentile only if it regresses."""
 
 import math
 
@@ -11,7 +11,7 @@ from consensus_bench.report.diff import Change
 from consensus_bench.report.document.blocks import tables_in, texts_in
 
 MAIN = ["execute_mean_ms", "read_execute_p99_ms", "throughput_ops"]
-SECONDARY = ["commit_p50_ms", "write_commit_p99_ms", "mean_ms", "read_p99_ms"]
+SECONDARY = ["commit_p50_ms", "write_commit_p99_ms", "p90_ms", "read_p999_ms"]
 
 
 def changed_by(factor, measures, significant=True):
@@ -35,6 +35,13 @@ def test_only_the_printed_table_loses_rows(factor, significant, expected):
     assert printed(result) == expected
     assert len(expected) + sum(numbers(" ".join(texts_in(result.document())))) == len(MAIN + SECONDARY)
     assert len(result.scores) == len(result.results) == len(MAIN + SECONDARY)
+
+
+def test_a_latency_with_two_names_is_shown_and_counted_once():
+    result = changed_by(1.2, ["execute_mean_ms", "mean_ms", "read_execute_p99_ms", "read_p99_ms"])
+    assert printed(result) == [*result.scores.index.get_level_values("measure")] == MAIN[:2]
+    assert numbers(repr(result)) == [2, 2, 2, 5]
+    assert len(result.results) == 4
 
 
 def test_the_times_of_elections_have_no_weighted_counterpart_and_stay():

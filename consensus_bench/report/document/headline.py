@@ -44,6 +44,9 @@ class _Quantity(NamedTuple):
     def subject(self) -> str:
         return f"{self.noun} {self.row.phrase}".rstrip()
 
+    def under_condition(self, clause: str) -> str:
+        return f"{self.row.phrase}, {clause}" if self.row.phrase else clause
+
     def text(self, protocol: str) -> str:
         estimate = self.row.cells[protocol][self.position]
         if math.isnan(estimate.value):
@@ -95,8 +98,8 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
         [main] = reasons
         quoted.remove(main)
         claim = _wins(found, topic.praise) if main == ranked[0] else f"{_wins(found)} by the {main.noun}"
-        ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.subject} is {_span(main, found.winners)}"
-        yield f"{claim}: {ours}, against {_of_losers(main, losers)}."
+        ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.noun} is {_span(main, found.winners)}"
+        yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}."
     yield from (_sentence(_quote(each)) for each in quoted)
 
 
@@ -106,7 +109,9 @@ def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
     if found.kind == "trade-off":
         sides = [(each, favoured(each.row, each.position, found.front)) for each in ranked]
         sides = [(each, names) for each, names in sides if len(names) < len(found.front)]
-        clauses = [f"the {each.subject} favours {_names(names)}" for each, names in sides]
+        clauses = [
+            f"the {each.subject if len(rows) > 1 else each.noun} favours {_names(names)}" for each, names in sides
+        ]
         yield _sentence(f"a trade-off: {'; '.join(clauses)}")
         yield from (_sentence(_quote(each)) for each, _ in sides)
     else:
@@ -200,9 +205,10 @@ def _quote(quantity: _Quantity) -> str:
     groups = quantity.groups(quantity.row.cells)
     if not groups:
         return f"the {quantity.subject} was not measured"
+    values = _each(groups)
     if len(groups) == 1 and len(quantity.row.cells) > 1:
-        return f"the {quantity.subject} is {next(iter(groups))} for {'both' if len(quantity.row.cells) == 2 else 'all'}"
-    return f"the {quantity.subject} is {_each(groups)}"
+        values = f"{next(iter(groups))} for {'both' if len(quantity.row.cells) == 2 else 'all'}"
+    return quantity.under_condition(f"the {quantity.noun} is {values}")
 
 
 def _of_losers(quantity: _Quantity, losers: Sequence[str]) -> str:
