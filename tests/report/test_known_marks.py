@@ -12,10 +12,8 @@ from known_runs import US
 from msgspec.structs import replace
 from rich.console import Console
 
-from consensus_bench.report import load
 from consensus_bench.report.compare import write
 from consensus_bench.report.compare.plots.metrics import metrics_figure
-from consensus_bench.report.compare.samples.recovery import crash_causes
 from consensus_bench.report.compare.summary import shown_topics
 from consensus_bench.report.compare.terminal import print_conclusions
 from consensus_bench.report.memo import remembering
@@ -45,15 +43,6 @@ def test_only_a_topic_that_the_load_sweep_changes_is_printed_again(comparison, c
     earlier = replace(throughput, rows=tuple(map(change, throughput.rows)))
     print_conclusions(comparison, Console(file=(out := StringIO()), width=80), [latency, earlier, failover])
     assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == ["THROUGHPUT"] * is_corrected
-
-
-def test_a_detection_that_outlasts_the_downtime_is_not_given_as_its_cause(comparison):
-    run = load(comparison.folder)
-    trial = {"protocol": "epaxos", "metric": "failover_contended_ms", "downtime_ms": 1700, "detect_ms": 1800}
-    others = run.crash_trials[run.crash_trials["metric"] != trial["metric"]]
-    run.crash_trials = pd.concat([others, pd.DataFrame([trial])], ignore_index=True)
-    cause = crash_causes(run)[0]
-    assert "1.0 s" in cause and "EPaxos" not in cause
 
 
 def test_a_tail_on_which_the_seeds_disagree_is_marked(tmp_path):

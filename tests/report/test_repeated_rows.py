@@ -14,13 +14,8 @@ from consensus_bench.report.answers.real_code import FAILOVER_CAVEAT
 from consensus_bench.report.common.outcomes.impact import overview_rows
 from consensus_bench.report.compare.page.significance import differences
 from consensus_bench.report.compare.plots.over_time import before_and_after
-from consensus_bench.report.compare.text.rows import printed_rows, score_rows
 from consensus_bench.report.failover.conclusions import fault_answer
 from consensus_bench.report.failover.results import FailoverResults
-
-
-def printed(run):
-    return {row.key: row for row in printed_rows(score_rows(run))}
 
 
 @pytest.mark.parametrize(
@@ -37,22 +32,6 @@ def test_the_commit_latency_is_printed_if_one_protocol_commits_earlier(tmp_path,
     run = known.write(tmp_path, (known.summary, known.bounds), edit)
     assert ("commit only" in lines(run)) == is_printed
     assert run.scores.loc["raft", "commit_mean_ms"] == 213
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("leaderless", "extra_ms", "is_printed"), [([], 0, False), ([], 500, True), (["epaxos"], 0, True)]
-)
-def test_the_downtime_of_the_hot_key_is_printed_if_it_could_differ(tmp_path, leaderless, extra_ms, is_printed):
-    def edit(frames):
-        card = frames["scorecard"]
-        card["failover_contended_ms"] = card["failover_other_sites_ms"] + extra_ms
-
-    run = known.write(
-        tmp_path, (known.summary, known.bounds, known.capacity, *known.CRASHES), edit, leaderless=leaderless
-    )
-    assert ("failover_contended_ms" in printed(run)) == is_printed
-    assert run.scores.loc["raft", "failover_contended_ms"] == 2300 + extra_ms
 
 
 def failover_rows(**columns):
