@@ -51,14 +51,15 @@ from consensus_bench.report.compare.samples.too_fast import too_fast
 from consensus_bench.report.compare.throughput import has_estimates
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, method
 from consensus_bench.report.document.table import topic_table
-from consensus_bench.report.estimates import exact, of_seeds
+from consensus_bench.report.estimates import exact
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.samples import MILESTONES, with_milestones
 from consensus_bench.report.topics.downtime_notes import family_notes, medians_of, open_questions, setting_notes
-from consensus_bench.report.topics.fault_trials import by_protocol, by_seed
+from consensus_bench.report.topics.fault_details import mean_of_trials
+from consensus_bench.report.topics.fault_trials import by_protocol
 from consensus_bench.report.topics.outage_times import (
     COUNT,
     MAIN,
@@ -224,14 +225,10 @@ def _trial_counts(row: Row) -> Row:
 
 
 def _site_rows(run: ComparisonFolder) -> Iterator[Row]:
-    """If most trials have no latency after the crash, the others would be a biased sample."""
     by_site = split_by(run.crash, "site") if len(run.crash) else {}
     for site in filter(by_site.__contains__, run.client_sites):
         cells = {
-            name: tuple(
-                of_seeds(by_seed(own, column) if own[column].notna().mean() >= 0.5 else {}, is_steady=False)
-                for column in ("before_ms", "after_ms")
-            )
+            name: tuple(mean_of_trials(own, column) for column in ("before_ms", "after_ms"))
             for name, own in by_protocol(by_site[site], run.recorded).items()
         }
         yield Row(condition=MAIN, label=Places(run.recorded).city(site), site=site, measures=_LATENCIES, cells=cells)

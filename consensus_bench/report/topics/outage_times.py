@@ -11,13 +11,14 @@ from msgspec.structs import replace
 from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.experiments.metrics.election_spread import election_spread_ms
 from consensus_bench.experiments.metrics.outcomes import two_outcomes
-from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95
+from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95, unequal_tails
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.downtime_phases import PARTS, UNDIVIDED, parts_at
 from consensus_bench.report.common.outcomes.impact import downtime, median_trial
 from consensus_bench.report.estimates import NOT_MEASURED, exact, of_trials
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.model import Estimate, Measure, Row
+from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.fault_trials import by_protocol, by_seed
 
 MAIN: Final = "failover"
@@ -28,6 +29,12 @@ TIME: Final = Measure(
     resolution=MIN_EXTRA_GAP_MS, paired="sign",
 )  # fmt: skip
 COUNT: Final = Measure(key="trials", name="trials", number="{:,.0f}".format)
+PERCENT: Final = Measure(
+    key="",
+    name="share",
+    number=lambda share: f"{100 * share:.0f}" if share >= 0.01 else f"{100 * share:.1g}",
+    unit="%",
+)
 _QUANTILES: Final = {"p50": ("median", 0.5), "p95": ("p95", 0.95), "max": ("worst", 1.0)}
 _RARELY: Final = 0.1
 _USUALLY: Final = 0.75
@@ -100,11 +107,9 @@ def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, l
         name: (exact(own["is_counted"].sum()), exact(len(own)))
         for name, own in by_protocol(trials.assign(is_counted=is_counted), manifest).items()
     }
-    counted = replace(COUNT, key=f"{key}_trials", noun="number of trials")
-    return Row(
-        condition="", label=label, phrase=phrase, measures=(counted, COUNT), cells=cells, between=" of ",
-        is_quoted=bool(phrase),
-    )  # fmt: skip
+    measures = (replace(COUNT, key=f"{key}_trials", noun="number of trials"), replace(COUNT, key=f"{key}_of_trials"))
+    row = Row(condition="", label=label, phrase=phrase, measures=measures, cells=cells, between=" of ")
+    return replace(row, is_quoted=bool(phrase))
 
 
 def has_any(row: Row) -> bool:
@@ -124,7 +129,20 @@ def explained(row: Row, trials: Frame, manifest: Manifest, column: str) -> Row:
     details = [*_parts(trials, manifest)] if column == "downtime_ms" else []
     details += [has_outage] if at_times else []
     details += filter(has_any, _unusual_trials(trials, manifest, column))
+    details += _long_outages(row, trials, manifest, column)
     return replace(row, details=(*details, *row.details))
+
+
+def _long_outages(row: Row, trials: Frame, manifest: Manifest, column: str) -> Iterator[Row]:
+    """Count the long outages if they differ significantly between similar medians. They can break a tie at the top."""
+    times = {name: [*cell[0].by_seed.values()] for name, cell in row.cells.items()}
+    tails = [tail for tail in unequal_tails(times) if tail.is_significant]
+    if tails:
+        tail = min(tails, key=lambda each: each.long_ms)
+        limit = f"over {downtime(tail.long_ms)} s"
+        phrase = f"with an outage of {limit}" if tail.slow in verdict([row]).front else ""
+        own = trials[trials["protocol"].isin([name for each in tails for name in (each.slow, each.quick)])]
+        yield count_row(own, own[column] > tail.long_ms, manifest, "long_outage", f"trials {limit}", phrase)
 
 
 def phase_rows(trials: Frame, manifest: Manifest, column: str) -> list[Row]:
@@ -160,7 +178,7 @@ def _unusual_trials(trials: Frame, manifest: Manifest, column: str) -> Iterator[
     slow_from_ms = {name: slow["low_ms"] for name, (_, slow) in outcomes(trials, manifest, column).items()}
     is_slow = trials[column] >= trials["protocol"].map(slow_from_ms).astype(float)
     if (~is_slow & trials[column].gt(0) & trials["protocol"].isin([*slow_from_ms])).any():  # or it counts any outage
-        yield count_row(trials, is_slow, manifest, "long_outage", "far longer trials", "with a far longer outage")
+        yield count_row(trials, is_slow, manifest, "slow_group", "far longer trials", "with a far longer outage")
 
     is_down = trials[column].eq(math.inf)
     if is_down.groupby(trials["protocol"]).nunique().gt(1).any():

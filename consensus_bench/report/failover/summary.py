@@ -1,0 +1,177 @@
+"""The topics of a failover experiment, and its first screen."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from consensus_bench.contract.text import joined
+from consensus_bench.experiments.metrics.downtime import is_precise
+from consensus_bench.experiments.metrics.treatment import missed
+from consensus_bench.folder.failover import CONTENDED_PERCENT, TRIALS_FOR_STALLS
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.notes import Note, as_notes, condition, notes_among, open_question
+from consensus_bench.report.common.outcomes.verdicts import injected_rows
+from consensus_bench.report.common.setup.cluster_lines import cluster_lines
+from consensus_bench.report.common.setup.conditions import hot_key_lines, run_lines
+from consensus_bench.report.common.setup.fault_names import fault_heading
+from consensus_bench.report.document.blocks import Block
+from consensus_bench.report.document.headline import headline
+from consensus_bench.report.document.screens import topic_blocks
+from consensus_bench.report.document.table import topic_table
+from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.memo import remembered
+from consensus_bench.report.model import Row, Topic
+from consensus_bench.report.topics.downtime import downtime_topic, further_rows
+from consensus_bench.report.topics.fault_details import event_rows, new_leader_rows, site_operation_rows
+from consensus_bench.report.topics.fault_trials import FaultTrials
+from consensus_bench.report.topics.outage_times import phase_rows
+from consensus_bench.simulation.faults.kinds import Crash, MachineFault
+
+
+@remembered
+def fault_trials(run: FailoverResults, fault: str) -> FaultTrials:
+    """Return the trials of one of the ``faults``."""
+    tested = run.definition(fault)
+    trials = run.trials_of(fault)
+    violated = {each.protocol for each in run.recorded.violations}
+    log = run.injected[run.injected["fault"] == fault]
+    unaffected = {*log.loc[log["kind"] == tested.kind, "protocol"]} - {*trials["protocol"]} - violated
+
+    kinds = injected_rows(log).groupby("protocol")["kind"].agg(set)
+    spared = missed({name: kinds.get(name, ()) for name in run.protocols if name not in violated})
+    return FaultTrials(
+        trials,
+        run.recorded,
+        tested,
+        unaffected=[name for name in run.protocols if name in unaffected],
+        missed=[name for name in run.protocols if name in spared],
+    )
+
+
+@remembered
+def fault_topic(run: FailoverResults, fault: str) -> Topic:
+    """Return the table and the notes on one fault."""
+    topic = downtime_topic(fault_trials(run, fault))
+    notes = (*_beyond_budget(run, fault, topic), *topic.notes)
+    return replace(topic, rows=_of(fault, topic.rows), by_site=_of(fault, topic.by_site), notes=notes)
+
+
+@remembered
+def detail_topics(run: FailoverResults, fault: str) -> dict[str, Topic]:
+    """Return the tables on one fault that its first screen lacks, by their title."""
+    trials = fault_trials(run, fault)
+    main = fault_topic(run, fault)
+    shown = {(row.condition, row.label) for row in main.rows}
+    tables = {
+        "By site": (main.heading, main.by_site),
+        "New leaders": ("last leader", [*new_leader_rows(trials, with_latency=True)]),
+        "From detection to recovery": ("time after the fault", [*event_rows(trials)]),
+        "Phases": (main.heading, phase_rows(trials.worst, run.recorded, trials.column)),
+        "Further measures": (
+            main.heading,
+            [row for row in further_rows(trials) if (row.condition, row.label) not in shown],
+        ),
+        "Operations by site": ("longest gap", site_operation_rows(trials)),
+    }
+    return {
+        title: Topic(metric="failover", heading=heading, rows=_of(fault, rows), deciding=())
+        for title, (heading, rows) in tables.items()
+        if any(row.cells for row in rows)
+    }
+
+
+def _of(fault: str, rows: list[Row] | tuple[Row, ...]) -> tuple[Row, ...]:
+    return tuple(replace(row, where={"fault": fault}) for row in rows)
+
+
+def _beyond_budget(run: FailoverResults, fault: str, topic: Topic) -> Iterator[Note]:
+    """With a precision, trials are added until all questions are settled, unless the budget ends first."""
+    percent = run.recorded.settings.get("precision", 0) if run.recorded.complete else 0
+    if not percent:
+        return
+    medians = {name: cell[0] for name, cell in topic.rows[0].cells.items() if name not in topic.data["outcomes"]}
+    rough = [
+        name for name, each in medians.items() if each.by_seed and not is_precise([*each.by_seed.values()], percent)
+    ]
+    if rough and 0 in topic.deciding:
+        yield open_question("trials", f"give the median of {joined(map(display_name, rough))} within {percent:g} %")
+
+    stalls = fault_trials(run, fault).whole.groupby("protocol")["key_stall_ms"].agg(["count", "min"])
+    is_open = stalls["count"].between(1, TRIALS_FOR_STALLS - 1) & stalls["min"].eq(0)
+    if is_open.any() and run.recorded.workload.conflict >= CONTENDED_PERCENT:
+        yield open_question("trials", "tell how often a key stops")
+
+
+def findings(run: FailoverResults) -> list[Block]:
+    """Show one fault in full. Each of several gets the rows of its headline, and they share their common notes."""
+    topics = {fault: fault_topic(run, fault) for fault in run.faults}
+    if len(topics) == 1:
+        return topic_blocks(topics[run.faults[0]])
+
+    notes = [note for topic in topics.values() for note in notes_among(topic.notes)]
+    common = [note for note in dict.fromkeys(notes) if notes.count(note) == len(topics) or note.kind == "caveat"]
+    blocks: list[Block] = []
+    for fault, topic in topics.items():
+        brief = _brief(topic)
+        said = headline(brief)
+        own = [note for note in notes_among(topic.notes) if note not in common]
+        blocks += [
+            replace(said, text=f"With {fault}: {said.text}"),
+            topic_table(brief),
+            *as_notes(own, metric="failover"),
+        ]
+    return [*blocks, *common]
+
+
+def _brief(topic: Topic) -> Topic:
+    """Keep the first row, and those that decide or are quoted."""
+    kept = [index for index, row in enumerate(topic.rows) if not index or index in topic.deciding or row.is_quoted]
+    rows = (
+        replace(row, details=tuple(each for each in row.details if isinstance(each, Row) and each.is_quoted))
+        for row in map(topic.rows.__getitem__, kept)
+    )
+    return replace(topic, rows=tuple(rows), deciding=tuple(map(kept.index, topic.deciding)))
+
+
+def setup_lines(run: FailoverResults) -> list[str]:
+    """State what was simulated. Several faults are named beside their results instead."""
+    sites, load, *disturbances = run_lines(run.recorded)
+    load = " ".join([load, *hot_key_lines(run.recorded)])
+    if len(run.faults) == 1:
+        disturbances[:0] = [f"{fault_title(run, run.faults[0])}.", *_targets(run, run.faults[0])]
+    return [sites, load, *disturbances, *cluster_lines(run.recorded)]
+
+
+def _targets(run: FailoverResults, fault: str) -> list[str]:
+    """Name the sites that the role "follower" stood for."""
+    tested = run.definition(fault)
+    if not isinstance(tested, Crash | MachineFault) or tested.target != "follower":
+        return []
+    log = run.injected[(run.injected["fault"] == fault) & (run.injected["kind"] == tested.kind)]
+    cities = [run.places.city(site) for site in run.recorded.sites if site in {*log["target"]}]
+    varies = ", depending on the trial" if len(cities) > 1 else ""
+    return [condition(f"That replica is in {joined(cities, 'or')}{varies}.")] if cities else []
+
+
+def fault_title(run: FailoverResults, fault: str, protocol: str = "") -> str:
+    """Describe ``fault`` in words, for one protocol or for all."""
+    has_leader = run.recorded.has_leader and protocol not in run.recorded.leaderless
+    return fault_heading(fault, run.recorded, has_leader)
+
+
+def has_downtime(run: FailoverResults, fault: str) -> bool:
+    """Whether any site was down in any trial. With several groups, any wait counts."""
+    trials = fault_trials(run, fault)
+    return bool(trials.rows[trials.column].any())
+
+
+def worst_faults(run: FailoverResults) -> list[str]:
+    """Order the faults by their longest median downtime."""
+
+    def longest_ms(fault: str) -> float:
+        return max((cell[0].value for cell in fault_topic(run, fault).rows[0].cells.values()), default=-math.inf)
+
+    return sorted(run.faults, key=longest_ms, reverse=True)
