@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from consensus_bench.experiments.metrics.intervals import Interval
-from consensus_bench.folder.throughput import CPU, NOT_SATURATED, ONE_KEY, SITE_SEPARATOR, Cost
+from consensus_bench.folder.throughput import CPU, LATENCY_TARGET, NOT_SATURATED, ONE_KEY, SITE_SEPARATOR, Cost
 from consensus_bench.report.common.noisy_tails import is_wide
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.model import Estimate
@@ -153,7 +153,8 @@ def _with_own_doubts(found: Estimate, seeds: Sequence[_Search]) -> Estimate:
     if math.isinf(found.high):
         found = replace(found, is_least=True).doubted(NEVER_SATURATED)
     if not found.value:
-        found = found.doubted("no load is sustained")
+        misses_target = LATENCY_TARGET in _distinct(seeds, "bottleneck_resource")
+        found = found.doubted("no load meets the target" if misses_target else "no load is sustained")
     if any(each.get("bottleneck") == ONE_KEY and _is_estimate(each) for each in seeds):
         found = found.doubted("the limit of the hot key is only approximate", low=0)
     if len(_distinct(seeds, "successor")) == 1 and len(seeds) < _SEEDS_FOR_SUCCESSOR:

@@ -16,14 +16,14 @@ from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
 from consensus_bench.report.ranking import gap, verdict
 from consensus_bench.report.topics.maxima import NEVER_SATURATED, Maximum, configured, maxima
-from consensus_bench.report.topics.throughput_limits import limit_details, range_details
+from consensus_bench.report.topics.throughput_limits import limit_details, range_details, second_estimates
 from consensus_bench.report.topics.throughput_notes import (
     FOLLOWERS_BATCH,
+    SECOND_ESTIMATE,
     fault_notes,
     limit_notes,
     order_notes,
     route_notes,
-    second_estimate_notes,
 )
 from consensus_bench.simulation.profiles import profile_names
 
@@ -109,11 +109,13 @@ def estimated_topic(
     found = maxima(with_options(searches)[deciding.condition], manifest.protocols)
     details = (*range_details(deciding), *limit_details(found, manifest, ESTIMATED, is_brief=True))
     rows[position] = replace(deciding, details=details)
+    by_cpu_time = second_estimates(maxima(searches, manifest.protocols), ESTIMATED)
+    rows[-1] = replace(rows[-1], details=(*by_cpu_time, *rows[-1].details))
 
     notes = (
         *(FOLLOWERS_BATCH for row in rows if row.condition == "batched"),
         *limit_notes(found, manifest),
-        *second_estimate_notes(maxima(searches, manifest.protocols), ESTIMATED),
+        *(SECOND_ESTIMATE for _ in by_cpu_time),
         *order_notes(rows, searches, manifest, hot_share),
     )
     is_level = verdict([deciding]).kind in ("tie", "uncertain")

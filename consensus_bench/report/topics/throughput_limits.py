@@ -13,7 +13,8 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.throughput import BUSY, CPU, DISK, NETWORK, NO_LOAD
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.model import Estimate, Facts, Measure, Row
-from consensus_bench.report.topics.maxima import Maximum
+from consensus_bench.report.ranking import gap
+from consensus_bench.report.topics.maxima import CPU_MISMATCH, Maximum
 
 _Maxima: TypeAlias = Mapping[str, Maximum]
 _KB: Final = 1024
@@ -38,6 +39,14 @@ def range_details(row: Row) -> Iterator[Row]:
         ends = tuple(replace(measure, key=f"{end}_ops", name=end, better="") for end in ("low", "high"))
         cells = {name: (Estimate(each.low), Estimate(each.high)) for name, each in wide.items()}
         yield Row(condition=row.condition, label="plausible range", measures=ends, cells=cells, between=" to ")
+
+
+def second_estimates(found: _Maxima, rate: Measure) -> list[Row]:
+    """Give the loads that the CPU costs allow, if any is far from its protocol's estimate."""
+    if all(gap(each.by_cpu_ops, each.estimate.value) <= CPU_MISMATCH for each in found.values()):
+        return []
+    measure = replace(rate, key="by_cpu_time_ops", better="")
+    return [_detail(found, "estimated by CPU time", measure, lambda each: each.by_cpu_ops)]
 
 
 def limit_details(found: _Maxima, manifest: Manifest, rate: Measure, *, is_brief: bool = False) -> list[Row | Facts]:

@@ -10,16 +10,17 @@ from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
 from consensus_bench.folder.throughput import LATENCY_TARGET, NO_LOAD, UNEXPLAINED
 from consensus_bench.report.answers.real_code import is_best_case_of_epaxos, order_caveats
-from consensus_bench.report.common.formatting import display_name, under_each
-from consensus_bench.report.common.notes import Note, condition
+from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.common.notes import Note, condition, open_question
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import Named, named_cause
 from consensus_bench.report.frames import Frame
-from consensus_bench.report.model import Measure, Row
-from consensus_bench.report.ranking import gap, verdict
-from consensus_bench.report.topics.maxima import CPU_MISMATCH, Maximum
+from consensus_bench.report.model import Row
+from consensus_bench.report.ranking import verdict
+from consensus_bench.report.topics.maxima import Maximum
 
 _Maxima: TypeAlias = Mapping[str, Maximum]
+SECOND_ESTIMATE: Final = Note("The highest maximum is rough: its two estimates differ.", "Plan with the lower one.")
 FOLLOWERS_BATCH: Final = "A leader gets a message for each write, unless its followers batch too."
 
 
@@ -37,9 +38,10 @@ def fault_notes(found: _Maxima, manifest: Manifest) -> Iterator[Note]:
     city = Places(manifest).city
     for text, names in _grouped(found, lambda each: _unserved(each, city)).items():
         yield Note(f"Under {names}, {text}.")
-    advice = "To try other sites, use --runs 3." if any(_has_one_successor(each) for each in found.values()) else ""
     for sites, names in _grouped(found, lambda each: " or ".join(map(city, each.successors))).items():
-        yield Note(f"The maximum of {names} is that with the new leader in {sites}.", advice)
+        yield Note(f"The maximum of {names} is that with the new leader in {sites}.")
+    if len(found) > 1 and any(map(_has_one_successor, found.values())):
+        yield open_question("seeds", "try other sites for the new leader", "--runs 3")
 
 
 def route_notes(found: _Maxima, manifest: Manifest) -> Iterator[Note]:
@@ -47,14 +49,6 @@ def route_notes(found: _Maxima, manifest: Manifest) -> Iterator[Note]:
     has_batching_leader = any(each.batches for name, each in found.items() if name not in manifest.leaderless)
     if has_batching_leader and found.keys() & {*manifest.leaderless} and manifest.scenario.route != "leader":
         yield condition("Followers can batch for the leader too.", "with --route leader, only the leader batches.")
-
-
-def second_estimate_notes(found: _Maxima, rate: Measure) -> Iterator[Note]:
-    """Give the loads that the CPU costs allow, if any is far from its protocol's highest estimate."""
-    if any(gap(each.by_cpu_ops, each.estimate.value) > CPU_MISMATCH for each in found.values()):
-        loads = under_each({name: f"{rate.number(each.by_cpu_ops)} {rate.unit}" for name, each in found.items()})
-        fact = f"The highest maximum is rough: a second estimate, by CPU time, is {loads}."
-        yield Note(fact, "Plan with the lower of the two.")
 
 
 def order_notes(rows: Sequence[Row], searches: Frame, manifest: Manifest, hot_share: float | None) -> Iterator[Note]:

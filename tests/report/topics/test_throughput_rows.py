@@ -287,6 +287,7 @@ def test_an_estimate_must_survive_the_load_that_its_cpu_cost_allows(cost_us, exp
     )
     assert (outcome(topic), len(topic.notes)) == (expected, warnings)
     assert topic.rows[0].cells["epaxos"][0].low == 1e6 / cost_us
+    assert numbers(topic).get(("by_cpu_time_ops", "epaxos")) == (10_000 if warnings else None)
 
 
 def test_a_protocol_that_responds_early_does_not_win():
