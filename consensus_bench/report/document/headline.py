@@ -6,6 +6,8 @@ import math
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from consensus_bench.contract.text import joined
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.document.blocks import Headline
@@ -107,13 +109,7 @@ def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
     rows = topic.deciding_rows
     ranked = _ranked(rows)
     if found.kind == "trade-off":
-        sides = [(each, favoured(each.row, each.position, found.front)) for each in ranked]
-        sides = [(each, names) for each, names in sides if len(names) < len(found.front)]
-        clauses = [
-            f"the {each.subject if len(rows) > 1 else each.noun} favours {_names(names)}" for each, names in sides
-        ]
-        yield _sentence(f"a trade-off: {'; '.join(clauses)}")
-        yield from (_sentence(_quote(each)) for each, _ in sides)
+        yield from _trade_off(ranked, found)
     else:
         first, *others = (_ranked([row])[0] for row in rows if _ranked([row]))
         has_order = any(each.kind == "win" for each in found.duels.values())
@@ -121,6 +117,20 @@ def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
         yield _sentence(f"{claim}: {_quote(first)}")
         yield from (_sentence(_quote(each)) for each in others)
     yield from _pairs(_protocols(rows), found)
+
+
+def _trade_off(ranked: Sequence[_Quantity], found: Verdict) -> Iterator[str]:
+    """Name the measures that set the unbeaten protocols apart. If one row has them all, name its condition once."""
+    sides = [(each, favoured(each.row, each.position, found.front)) for each in ranked]
+    sides = [(each, names) for each, names in sides if len(names) < len(found.front)]
+    claim = "a trade-off"
+    if sides and all(each.row is sides[0][0].row for each, _ in sides):
+        claim = f"{claim} {sides[0][0].row.phrase}".rstrip()
+        sides = [(each._replace(row=replace(each.row, phrase="")), names) for each, names in sides]
+
+    clauses = [f"the {each.subject} favours {_names(names)}" for each, names in sides]
+    yield _sentence(f"{claim}: {'; '.join(clauses)}")
+    yield from (_sentence(_quote(each)) for each, _ in sides)
 
 
 def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:

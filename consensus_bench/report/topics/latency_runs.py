@@ -13,10 +13,10 @@ from msgspec.structs import replace
 from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.experiments.metrics.treatment import missed
-from consensus_bench.experiments.metrics.weighted import mean_of_sites
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.caveats import too_short, with_local_reads
 from consensus_bench.report.common.outcomes.verdicts import beyond_chance, is_left_to_chance
+from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
 from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.model import ALL_SITES, Estimate
@@ -37,6 +37,8 @@ class LatencyRuns:
     """
 
     def __init__(self, rows: Frame, manifest: Manifest) -> None:
+        if "in_time_share" in rows:
+            rows = rows.assign(in_time_share=availability_by_share(rows, manifest))
         self.rows = rows
         self.manifest = manifest
         self._records: dict[tuple[str, str, str], dict[str, dict[str, Any]]] = {}
@@ -78,24 +80,7 @@ class LatencyRuns:
 
     def _cell(self, protocol: str, column: str, site: str, metric: str, seed: str) -> float:
         row = self._records.get((protocol, site, metric), {}).get(seed, {})
-        stored = _number(row.get(column))
-        if site == ALL_SITES and column == "in_time_share" and self._has_unweighted_availability:
-            return self._over_sites(protocol, column, seed, stored)
-        return stored
-
-    @cached_property
-    def _has_unweighted_availability(self) -> bool:
-        """The stored value counts all clients alike, which is wrong if they send alike but have unequal shares."""
-        manifest = self.manifest
-        is_uneven = len({*(manifest.shares or {}).values()}) > 1
-        return is_uneven and not manifest.divides_rate and manifest.workload.keys != "trace"
-
-    def _over_sites(self, protocol: str, column: str, seed: str, stored: float) -> float:
-        shares = self.manifest.shares or {}
-        values = {site: self._cell(protocol, column, site, "execute", seed) for site in self.sites}
-        known = {site: value for site, value in values.items() if not math.isnan(value)}
-        weights = [shares.get(site, 1.0) for site in known]
-        return mean_of_sites([*known.values()], weights, if_missing="no mean") if known else stored
+        return _number(row.get(column))
 
     def estimate(
         self, protocol: str, statistic: str, *, kind: str = "", site: str = ALL_SITES, metric: str = "execute"

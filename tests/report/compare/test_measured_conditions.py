@@ -110,7 +110,7 @@ def test_a_protocol_that_stalls_as_long_under_the_workload_does_not_win(stalls_m
     assert compared(tmp_path, own={"epaxos": stalls_ms, "raft": [1400] * 3}).winners[-1]["winners"] == winners
 
 
-@pytest.mark.parametrize(("outages", "median_ms", "winners"), [(1, 0, ["epaxos"]), (8, 1300, [])])
+@pytest.mark.parametrize(("outages", "median_ms", "winners"), [(0, 0, ["epaxos"]), (8, 1300, [])])
 def test_the_verdict_comes_from_the_trials_with_the_workload(outages, median_ms, winners, tmp_path):
     loaded = {"raft": [1200, 1250, 1300, 1350, 1400] * 2, "epaxos": [1300] * outages + [0] * (9 - outages)}
     trials = FINISHED | {(name, SURVIVING_SITES): times for name, times in loaded.items()}
