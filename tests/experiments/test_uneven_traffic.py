@@ -27,10 +27,7 @@ from consensus_bench.experiments.runs.steady_state import lead_into_load
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
-from consensus_bench.folder.throughput import Cost
 from consensus_bench.inputs.notices import warn_once
-from consensus_bench.report.answers.bottlenecks import short_causes, short_limits
-from consensus_bench.report.common.outcomes.maxima import ExplainedMaximum
 from consensus_bench.report.common.setup.conditions import run_lines
 from consensus_bench.simulation.workload import Workload, operations
 from consensus_bench.simulation.world import World
@@ -164,13 +161,6 @@ def test_shares_agree_with_the_same_traffic_from_zones(tmp_path: Path) -> None:
 def test_quiet_replicas_need_a_timeout_to_fill_their_batches(data: dict[str, Any], expected: bool) -> None:
     searches = scorecard_searches(prepare(make_scenario(data | {"protocols": ["epaxos"]})))
     assert {each.needs_batch_timeout for each in searches if each.batch_size > 1} == {expected}
-
-
-def test_a_bottleneck_names_its_site() -> None:
-    limit = {"resource": "CPU", "site": "busy", "cost": Cost(bottleneck_us_per_op=120)}
-    maxima = {"epaxos": ExplainedMaximum(capacity=None, **limit)}
-    for sentences in (short_causes, short_limits):
-        assert "BUSY" in sentences(maxima, named=str.upper)[0]
 
 
 def sized(**given: Any) -> Scenario:

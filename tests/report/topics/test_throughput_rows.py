@@ -245,6 +245,12 @@ def test_an_estimate_must_be_15_percent_ahead(ops, expected):
     assert outcome(estimated(search("raft", 100, "unbatched"), search("epaxos", ops, "unbatched"))) == expected
 
 
+@pytest.mark.parametrize(("loads", "place"), [({}, "replica"), ({"oak": 1.5, "elm": 0.5}, "oak")])
+def test_an_estimate_names_its_busiest_site_only_under_an_uneven_load(loads, place):
+    topic = estimated(search("epaxos", 100, "unbatched", bottleneck_site="oak"), loads=loads)
+    assert facts(topic)["at"] == {"epaxos": place}
+
+
 def test_options_that_change_nothing_do_not_change_the_verdict():
     rows = [*variants("raft", unbatched=113, batched=114), *variants("epaxos", unbatched=100, batched=98)]
     assert [row.condition for row in estimated(*rows).rows] == ["configured", "best"]

@@ -5,7 +5,6 @@ import pytest
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.answers.real_code import leader_disk_caveats
-from consensus_bench.report.winners.decision import Decision
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 MANIFEST = Manifest(
@@ -29,12 +28,4 @@ MANIFEST = Manifest(
     ],
 )
 def test_the_caveat(fault, winner, is_stated):
-    decision = Decision(kind="win", tiers=((winner,), tuple(name for name in MANIFEST.protocols if name != winner)))
-    assert (
-        bool(
-            leader_disk_caveats(
-                MANIFEST, (*decision.tiers, MANIFEST.protocols)[0], [msgspec.to_builtins(parse_fault(fault))]
-            )
-        )
-        == is_stated
-    )
+    assert bool(leader_disk_caveats(MANIFEST, [winner], [msgspec.to_builtins(parse_fault(fault))])) == is_stated
