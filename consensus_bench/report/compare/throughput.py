@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import Final
 
@@ -10,12 +11,12 @@ from consensus_bench.folder.contention import hot_write_share
 from consensus_bench.folder.throughput import BUSY, ONE_KEY
 from consensus_bench.report.common.outcomes.caveats import saturated, with_local_reads
 from consensus_bench.report.common.setup.presets import saturated_without, searched_with, system_presets
-from consensus_bench.report.compare.plots.charts import load_notes
 from consensus_bench.report.compare.samples.summary import kinds_of, latency_name, load_sweep
 from consensus_bench.report.compare.samples.too_fast import too_fast
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Table, method
 from consensus_bench.report.document.listing import listing_table
 from consensus_bench.report.document.screens import topic_blocks
+from consensus_bench.report.frames import Frame
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Topic
@@ -116,6 +117,27 @@ def accuracy_notes(run: ComparisonFolder) -> Iterator[str]:
         yield "Those that the hot key limits are accurate only to a factor of two."
 
 
+def load_latencies(run: ComparisonFolder, name: str) -> Frame:
+    """Return the load levels with the statistic ``name`` as ``ms``: infinite if saturated, NaN with few samples."""
+    levels = load_sweep(run).sort_values("offered_ops", kind="stable")
+    ms = levels[f"{name}_ms"].mask(levels["count"] < MIN_SAMPLES.get(f"{name}_ms", 0))
+    return levels.assign(ms=ms.mask(levels["saturated"].eq(1), math.inf) if "saturated" in levels else ms)
+
+
+def load_notes(run: ComparisonFolder, name: str) -> list[str]:
+    """Return the sentences for the caption of a load curve: what its error bars are, and which points it lacks."""
+    if not len(run.load):
+        return []
+    seeds = run.load["seed"].nunique()
+    notes = [f"Means of {seeds} runs, with 95 % confidence intervals."] if seeds > 1 else []
+    least = MIN_SAMPLES.get(f"{name}_ms", 0)
+    parts = [run] if run.operation_kind else kinds_of(run, "load") or [run]
+    sweeps = (load_latencies(part, name) for part in parts)
+    if any(levels.loc[levels["count"] < least, "ms"].isna().any() for levels in sweeps):
+        notes.append(f"Light loads have too few operations for a {name}.")
+    return notes
+
+
 def throughput_part(run: ComparisonFolder) -> Part:
     """Build the page's section."""
     topic = throughput_topic(run)
@@ -123,6 +145,7 @@ def throughput_part(run: ComparisonFolder) -> Part:
     curve, name, title = ("load_p99", "p99", "Tail") if has_tails else ("load", "p50", "Median")
     blocks: list[Block] = [
         *(topic_blocks(topic)[:2] if topic else ()),
+        Figure("load_mean", " ".join(["Mean latency by load.", *load_notes(run, "mean")])),
         Figure(curve, " ".join([f"{title} latency by load.", *load_notes(run, name)])),
         Fold("Options and bottlenecks", estimate_tables(run)),
         Fold("Latency by load", load_tables(run)),

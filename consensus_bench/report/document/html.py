@@ -6,14 +6,24 @@ import math
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
 from consensus_bench.report.common.drawing.style import NARROW_INCHES
 from consensus_bench.report.common.pages.origin import ORIGIN_STYLE, UNKNOWN_ORIGIN, Origin
-from consensus_bench.report.document.blocks import Block, Part, Player, Text, figure_names, walk, with_content
+from consensus_bench.report.document.blocks import (
+    Block,
+    Columns,
+    Part,
+    Player,
+    Table,
+    Text,
+    figure_names,
+    walk,
+    with_content,
+)
 
 if TYPE_CHECKING:
     from jinja2 import Template
@@ -34,8 +44,14 @@ def page_html(title: str, parts: Sequence[Part], drawn: Mapping[str, str], origi
         keys={part.key for part in parts},
         has_charts=any(' class="chart">' in drawn[name] for name in figure_names(parts)),
         scripts=dict.fromkeys(block.script for block in walk(parts) if isinstance(block, Player)),
+        links={part.key: "scorecard" if _has_scorecard(part) else part.key for part in parts},
         origin=origin,
     )
+
+
+def _has_scorecard(part: Part) -> bool:
+    """Tables that follow the opening charts get a heading, to which the navigation leads."""
+    return any(isinstance(one, Columns) and isinstance(other, Table) for one, other in pairwise(part.blocks))
 
 
 def notebook_html(blocks: Iterable[Block], drawn: Mapping[str, str]) -> str:

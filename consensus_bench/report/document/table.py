@@ -95,7 +95,7 @@ def cell(row: Row, protocol: str, usual: Sequence[Measure] = ()) -> str:
 def detail_lines(row: Row, protocols: Sequence[str], usual: Sequence[Measure] = ()) -> Iterator[list[str]]:
     """Yield the label and the cells of each detail. Parts add up to their total as printed."""
     parts = [each for each in row.details if isinstance(each, Row) and each.is_part]
-    shares = {name: iter(_rounded_parts(row, parts, name, usual)) for name in protocols}
+    shares = {name: iter(rounded_parts(row, parts, name, usual)) for name in protocols}
     for detail in row.details:
         if isinstance(detail, Facts):
             yield [_INDENT + detail.label, *(detail.cells.get(name, "") for name in protocols)]
@@ -164,7 +164,7 @@ def _label(row: Row, usual: Sequence[Measure]) -> str:
     return row.label if is_plain else f"{row.label} ({_names(row.measures)})"
 
 
-def _rounded_parts(whole: Row, parts: Sequence[Row], protocol: str, usual: Sequence[Measure]) -> list[str]:
+def rounded_parts(whole: Row, parts: Sequence[Row], protocol: str, usual: Sequence[Measure]) -> list[str]:
     """Round the parts to the last digit of their printed total, and round up those with the largest remainders."""
     plain = [cell(part, protocol, usual) if protocol in part.cells else "" for part in parts]
     if not parts or not all(protocol in row.cells for row in (whole, *parts)):

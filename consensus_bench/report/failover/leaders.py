@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.drawing.colours import Looks
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.outcomes.faults import CHARACTER_INCHES
@@ -39,7 +40,9 @@ def leader_lanes(axes: Any, run: FailoverResults, terms: Frame) -> None:
         lane = protocols.index(term["protocol"])
         city = run.places.city(term["site"])
         style = {"color": looks.colour(term["site"]), "alpha": 0.4, "edgecolor": "white"}
-        axes.barh(lane, end - start, left=start, height=0.7, label=f"_: {city} leads", **style)
+        axes.barh(lane, end - start, left=start, height=0.7, **style)
+        mark = Mark(end, lane, x_start=start, row=display_name(term["protocol"]))
+        state(axes, Series(f"{city} leads", style["color"], [mark], pick="row"))
 
         room = int((end - start) * characters_per_s)
         if room > 2:

@@ -72,17 +72,12 @@
     const [dx, dy] = [(point) => Math.abs(point.x - at.x), (point) => Math.abs(point.y - at.y)];
     if (!all.length) return [];
     if (plot.pick === "x") return bySeries.map((points) => closest(points, (point) => dx(point) + dy(point) / 100));
-    if (plot.pick === "point") {
+    if (plot.pick !== "row") {
       const { x, y } = closest(all, (point) => Math.hypot(dx(point), dy(point)));
       return all.filter((point) => point.x === x && point.y === y);
     }
-    const { heading } = closest(all, plot.pick === "row" ? dy : dx);
+    const { heading } = closest(all, dy);
     return all.filter((point) => point.heading === heading);
-  }
-
-  // The order of the legend, with each series before its details.
-  function inOrder({ series: a }, { series: b }) {
-    return (a.toggles[0] ?? 0) - (b.toggles[0] ?? 0) || a.name.startsWith(b.name) - b.name.startsWith(a.name);
   }
 
   function describe(chart, plot, points) {
@@ -91,7 +86,8 @@
     add(tip, "b", { textContent: [plot.title, plot.value_label].filter(Boolean).join(": ") });
     add(tip, "small", { textContent: where.filter(Boolean).join(": ") });
     for (const { series, x, y, heading, value } of points) {
-      shape(chart.rings, "circle", { cx: x, cy: y, r: 4.5 });
+      const [, top, right] = plot.box; // a value at these edges lies beyond the axes
+      if (x < right && y > top) shape(chart.rings, "circle", { cx: x, cy: y, r: 4.5 });
       const row = add(tip, "div");
       add(row, "i").style.background = series.colour;
       add(row, "span", { textContent: series.name });
@@ -119,7 +115,7 @@
       const [left, top, right, bottom] = plot.box;
       const inside = left - 1 <= at.x && at.x <= right + 1 && top - 1 <= at.y && at.y <= bottom + 1;
       const points = inside ? pick(chart, plot, at) : [];
-      if (points.length) describe(chart, plot, points.sort(inOrder));
+      if (points.length) describe(chart, plot, points);
     }
     tip.hidden = !tip.hasChildNodes();
     place(chart, event);

@@ -1,4 +1,4 @@
-"""Wraps the labels of figures reversibly, because tooltips and CSV files read their names back from them."""
+"""Wraps the labels of figures reversibly, because tooltips and CSV files repeat the names of the axes."""
 
 from __future__ import annotations
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import condition
 from consensus_bench.report.common.places import Places
@@ -67,9 +68,10 @@ def lanes(axes: Any, faults: Frame) -> None:
     for row in records(rows):
         width = max((row["end_ms"] - row["start_ms"]) / 1e3, SHORTEST_SHARE * (high - low))
         lane = kinds.index(row["kind"])
-        label = f"_: {row['target']}" if width == (row["end_ms"] - row["start_ms"]) / 1e3 else "_guide"
         alpha = 0.15 + 0.3 * row["runs"] / runs
-        axes.barh(lane, width, left=row["start_ms"] / 1e3, height=0.6, color=FAULT, alpha=alpha, label=label)
+        axes.barh(lane, width, left=row["start_ms"] / 1e3, height=0.6, color=FAULT, alpha=alpha)
+        mark = Mark(row["end_ms"] / 1e3, lane, x_start=row["start_ms"] / 1e3, row=row["kind"])
+        state(axes, Series(str(row["target"]), FAULT, [mark], pick="row"))
     inches = axes.figure.get_figwidth() - 0.4 - CHARACTER_INCHES * max([6, *map(len, kinds)])
     if len(rows) <= MAX_LABELS:
         for lane, kind in enumerate(kinds):
