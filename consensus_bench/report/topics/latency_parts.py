@@ -55,7 +55,7 @@ class Causes:
         names = {"trip": TRIP} if any(own["trip"] for own in measured.values()) else {}
         names["path"] = path_name(self._manifest, row.condition)
         waits = {part: name for part, name in _WAITS.items() if is_notable(part)}
-        names |= waits | {"other": "other waits" if waits else "waits"}
+        names |= waits | {"other": "other waits"}
         for name, own in measured.items():
             own["other"] = totals[name] - sum(own[part] for part in names if part != "other")
 

@@ -173,7 +173,8 @@ def legend_below(figure: Figure) -> None:
 
 
 def _heading(row: Row) -> str:
-    return row.label[:1].upper() + row.label[1:]
+    is_percentile = row.label[1:].isdigit()
+    return row.label if is_percentile else row.label[:1].upper() + row.label[1:]
 
 
 def _whisker(estimate: Estimate) -> tuple[float, ...]:
@@ -202,8 +203,8 @@ def _draw_dots(axes: Any, line: _Line, dots: Sequence[Mark], scale: float) -> No
     xs = [dot.x for dot in dots]
     ys = [dot.y + offset for dot, offset in zip(dots, _swarm(xs, scale), strict=True)]
     size = 3.6 if len(dots) >= TRIALS_FOR_P95 else 5
-    axes.plot(xs, ys, "o", color=line.colour, ms=size, mew=0, alpha=0.75, clip_on=False)
-    state(axes, Series("trial", line.colour, dots, pick=""))
+    artists = axes.plot(xs, ys, "o", color=line.colour, ms=size, mew=0, alpha=0.75, clip_on=False)
+    state(axes, Series("trial", line.colour, dots, artists, pick=""))
 
 
 def _swarm(values: Sequence[float], scale: float) -> list[float]:

@@ -205,6 +205,7 @@ def messages(run: ComparisonFolder) -> RowChart:
     """Show the messages per committed command."""
     costs = cost_topic(run.costs, run.protocols).rows if len(run.costs) else ()
     rows = [row for row in costs if "messages" in row.measures[0].key and _first_values(row)]
+    rows = [replace(row, measures=(replace(row.measures[0], name="mean"),)) for row in rows]
     return _chart(run, rows, "messages per committed command")
 
 
