@@ -32,7 +32,8 @@ def test_the_load_charts_show_only_the_latencies_of_the_table(tmp_path, monkeypa
         name: [point[2:] for series in series_in(svg) if series["name"] == "Raft" for point in series["points"]]
         for name, svg in draw_panels(load(folder), tmp_path, ["load", "load_p99"]).items()
     }
-    assert shown == {"load": [["500", "70"], ["1,000", "80"]], "load_p99": [["1,000", "150"]]}
+    top = ["4,000", "unbounded"]
+    assert shown == {"load": [["500", "70"], ["1,000", "80"], top], "load_p99": [["1,000", "150"], top]}
 
 
 @pytest.mark.slow

@@ -6,6 +6,16 @@ function point(window, svg, x, y, type, pointerType) {
   svg.dispatchEvent(new window.PointerEvent(type, { clientX, clientY, pointerType, bubbles: true }));
 }
 
+function readTip(tip) {
+  const values = [...tip.querySelectorAll("div")].map((row) => [...row.querySelectorAll("span, b")].map((node) => node.textContent));
+  return { title: tip.querySelector("b").textContent, heading: tip.querySelector("small").textContent, values };
+}
+
+// The page prefixes each id in a figure with the figure's name.
+function figureName(svg) {
+  return svg.querySelector("[id$='-figure_1']").id.replace("-figure_1", "");
+}
+
 function checkChart(window, svg, expect) {
   const tip = window.document.querySelector(".tip");
   const { plots } = JSON.parse(svg.querySelector(".values").textContent);
@@ -22,7 +32,7 @@ function checkChart(window, svg, expect) {
       point(window, svg, x, y, "pointerleave", pointerType);
       expect(tip.hidden === (pointerType === "mouse"), "the tooltip must outlast a tap, and only a tap");
     }
-    tips.push(tip.innerText);
+    tips.push(readTip(tip));
   }
   const switches = [...svg.querySelectorAll(".switch")];
   for (const button of switches) {
@@ -39,7 +49,7 @@ function checkChart(window, svg, expect) {
     button.dispatchEvent(new window.MouseEvent("click"));
     expect(drawn().length === before, `a click does not restore ${button.ariaLabel}`);
   }
-  return { tips, switches: switches.map((button) => button.ariaLabel) };
+  return { name: figureName(svg), tips, switches: switches.map((button) => button.ariaLabel) };
 }
 
 function checkPage(window) {
@@ -51,13 +61,18 @@ function checkPage(window) {
   expect(page.querySelector("nav, section").matches("nav"), "the navigation is not at the top");
   for (const link of links) {
     link.click();
-    expect(page.querySelector("section:target"), `the link ${link.hash} leads nowhere`);
+    const target = page.querySelector(":target");
+    expect(target, `the link ${link.hash} leads nowhere`);
+    const isOpening = target?.querySelector(".cards") && target.querySelector(":scope > .wide");
+    expect(!isOpening, `the link ${link.text} leads to the charts above its tables`);
   }
   for (const details of page.querySelectorAll("details:has(svg.chart)")) details.open = true;
   const charts = [...page.querySelectorAll("svg.chart")].map((svg) => checkChart(window, svg, expect));
   expect(page.documentElement.scrollWidth <= window.innerWidth, "scrolls sideways");
   expect(!page.querySelector("img, u"), "has injected markup");
-  return { charts, problems: [...problems] };
+  const figures = [...page.querySelectorAll("figure > svg")].map(figureName);
+  const stills = [...page.querySelectorAll("noscript")].flatMap((node) => node.textContent.match(/[\w-]+(?=-figure_1")/g) ?? []);
+  return { charts, figures: [...figures, ...stills], problems: [...problems] };
 }
 
 async function inspect(pages, widths) {
@@ -66,8 +81,8 @@ async function inspect(pages, widths) {
     for (const page of pages) {
       const frame = Object.assign(document.createElement("iframe"), { src: page, width, height: 800 });
       await new Promise((resolve) => document.body.appendChild(frame).addEventListener("load", resolve));
-      const { charts, problems } = checkPage(frame.contentWindow);
-      results.push({ page, width, charts, problems: [...problems, ...frame.contentWindow.errors] });
+      const { problems, ...seen } = checkPage(frame.contentWindow);
+      results.push({ page, width, ...seen, problems: [...problems, ...frame.contentWindow.errors] });
       frame.remove();
     }
   }

@@ -11,7 +11,7 @@ from matplotlib.figure import Figure
 
 from consensus_bench.api.regressions import DiffResult
 from consensus_bench.experiments.metrics.intervals import Interval
-from consensus_bench.report.compare.plots import charts
+from consensus_bench.report.compare.plots import charts, row_charts
 from consensus_bench.report.diff import Change
 from consensus_bench.report.load import load
 
@@ -26,6 +26,12 @@ def run(tmp_path):
 def marks(axes):
     """Return the position of each mark for an omitted bar, by its text."""
     return {text.get_text(): round(text.xy[1], 3) for text in axes.texts if text.get_style() == "italic"}
+
+
+def drawn_rows(chart):
+    axes = Figure().subplots()
+    chart.draw(axes)
+    return axes
 
 
 def drawn(chart, run, *arguments):
@@ -43,20 +49,20 @@ def test_one_protocols_missing_breakdown_is_marked_beside_the_others_bar(run, co
     parts = {"network_ms": 60.0, "queueing_ms": 5.0, "slow_path_ms": 0.0, "dependencies_ms": 0.0, "total_ms": 65.0}
     run.breakdown = rows.assign(percentile="p99", count=2000, slow_share=0.0, **parts)
     run.summary.loc[run.summary["protocol"].eq("epaxos") & run.summary["site"].eq(FAR), column] = value
-    assert marks(drawn(charts.breakdown, run, "p99")) == {f"EPaxos: {reason}": 1.21}
+    assert marks(drawn_rows(row_charts.breakdown(run, "p99"))) == {reason: 5}
 
 
 def test_a_search_that_one_protocol_lacks_is_marked(run):
     rows = [("raft", "unbatched", 9000), ("epaxos", "unbatched", 7000), ("epaxos", "thrifty", 11_000)]
     run.capacity = pd.DataFrame(rows, columns=["protocol", "variant", "max_throughput_ops"])
-    axes = drawn(charts.searches, run)
-    assert marks(axes) == {"Raft: not measured": 0.8}
-    assert sorted(bar.get_width() for bar in axes.patches) == [7000, 9000, 11_000]
+    axes = drawn_rows(row_charts.searches(run))
+    assert marks(axes) == {"not measured": 4}
+    assert sorted(bar.get_width() for bars in axes.containers for bar in bars) == [7000, 9000, 11_000]
 
 
 def test_a_missing_maximum_is_marked_within_the_axes(run):
     run.throughput = pd.DataFrame({"protocol": ["raft"], "max_throughput_ops": [9000]})
-    axes = drawn(charts.maximum, run)
+    axes = drawn_rows(row_charts.throughput(run))
     assert (marks(axes), axes.get_ylim()) == ({"not measured": 2}, (2.6, -0.4))
 
 

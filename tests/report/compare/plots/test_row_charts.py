@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from statistics import median_low
+from consensus_bench.report.document.blocks import figure_names
+
+from consensus_bench.report.compare.plots import row_charts
+
 import math
 from pathlib import Path
 
@@ -12,14 +17,11 @@ import run_folder
 from matplotlib.figure import Figure
 
 import consensus_bench
-from consensus_bench.report.common.outcomes.row_chart import ChartRow, RowGroup, Segment, draw_rows, trials_row
 from consensus_bench.report.common.pages.write import write_page
 from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.plots.figures import world
-from consensus_bench.report.compare.plots.main_charts import failover_groups, latency_groups, throughput_groups
 from consensus_bench.report.compare.samples.latency_rows import conflict_levels
-from consensus_bench.report.compare.samples.noise import noisy_ranges
 from consensus_bench.report.compare.write import draw_panels
 from consensus_bench.report.memo import remembering
 from tools.live_browser import BROWSER, opened_tab
@@ -32,8 +34,8 @@ def reference():
     return consensus_bench.load(REFERENCE)
 
 
-def lengths(group):
-    return [sum(part.length for part in row.bar) for row in group.rows]
+def values(row, field="value"):
+    return [getattr(first, field) for first, *_ in row.cells.values()]
 
 
 @pytest.mark.slow
@@ -41,21 +43,18 @@ def lengths(group):
 @remembering()
 def test_the_charts_have_the_scores_and_their_uncertainty(reference):
     scores = reference.scores
-    for group, key in zip(latency_groups(reference), ("execute", "heavy_load", "hot_key"), strict=True):
-        assert lengths(group) == pytest.approx([*scores[f"{key}_mean_ms"]], rel=0.01)
-        marked = [name for name, row in zip(scores.index, group.rows, strict=True) if row.cells[1].startswith("~")]
-        assert marked == [*noisy_ranges(reference, key, "p99")]
+    for row, key in zip(row_charts.latency(reference).rows, ("execute", "heavy_load", "hot_key"), strict=True):
+        assert values(row) == pytest.approx([*scores[f"{key}_mean_ms"]])
 
-    unbatched, alone, batched = throughput_groups(reference)
-    search = reference.capacity.query("protocol == 'epaxos' and variant == 'unbatched'").iloc[0]
-    assert lengths(batched) == [*scores["max_throughput_best_ops"]]
-    at_leader = reference.capacity.query("protocol == 'epaxos' and variant == 'batched'").iloc[0]
-    assert lengths(alone) == [48_000, 48_000, 89_000]
-    assert alone.rows[2].whisker == (at_leader["low_ops"], at_leader["high_ops"])
-    assert unbatched.rows[2].whisker == (search["low_ops"], search["high_ops"])
+    unbatched, alone, batched = row_charts.throughput(reference).rows
+    assert values(batched) == pytest.approx([*scores["max_throughput_best_ops"]], rel=0.01)
+    assert values(alone) == pytest.approx([48_000, 48_000, 89_000], rel=0.01)
+    for row, variant in ((unbatched, "unbatched"), (alone, "batched")):
+        search = reference.capacity.query(f"protocol == 'epaxos' and variant == '{variant}'").iloc[0]
+        assert (values(row, "low")[2], values(row, "high")[2]) == (search["low_ops"], search["high_ops"])
 
-    medians = [1000 * sorted(row.dots)[(len(row.dots) - 1) // 2] for row in failover_groups(reference)[0].rows]
-    assert medians == pytest.approx([*scores["failover_surviving_sites_ms"]])
+    trials = values(row_charts.failover(reference).rows[0], "by_seed")
+    assert [median_low(own.values()) for own in trials] == pytest.approx([*scores["failover_surviving_sites_ms"]])
 
     units = [reference.plot(name, Figure().subplots()).get_xlabel() for name in ("latency", "throughput", "failover")]
     assert [label.split()[-1] for label in units] == ["ms", "ops/s", "s"]
@@ -66,7 +65,7 @@ def test_the_charts_have_the_scores_and_their_uncertainty(reference):
 @pytest.mark.skipif(BROWSER is None, reason="Chromium is not installed")
 @remembering()
 def test_the_first_screen_has_three_charts_and_on_a_phone_one(reference, tmp_path):
-    drawn = draw_panels(reference, tmp_path, opening(reference).figure_names)
+    drawn = draw_panels(reference, tmp_path, figure_names([opening(reference)]))
     page = write_page(tmp_path, "Compared", sections(reference), drawn)
     visible = "[...document.querySelectorAll('.card svg')].filter(e => e.getBoundingClientRect().bottom < 760).length"
     with opened_tab(tmp_path / "profile") as tab:
@@ -89,34 +88,13 @@ def test_execution_orders_are_compared_only_on_equal_samples(reference):
 def test_the_chart_of_one_kind_of_operation_omits_the_other_workloads():
     writes = consensus_bench.load(REFERENCE)
     writes.operation_kind = "write"
-    assert [group.heading for group in latency_groups(writes)] == ["Writes"]
-
-
-def test_a_percentile_is_noisy_if_its_seeds_disagree_widely(tmp_path):
-    run = consensus_bench.load(run_folder.write(tmp_path))
-    p99s = {"protocol": ["raft", "raft", "epaxos", "epaxos"], "sites_p99_ms": [290, 300, 281, 170]}
-    run.workloads = pd.DataFrame(p99s).assign(workload="hot_key", seed=["1", "2"] * 2)
-    assert noisy_ranges(run, "hot_key", "p99") == {"epaxos": (170, 281)}
-
-
-def test_trials_without_recovery_are_counted_and_set_the_p95():
-    row = trials_row("Raft", "red", 1000, [1000] * 90 + [math.inf] * 10)
-    assert (row.cells, row.dots) == (["1.0 s", "∞"], [1] * 90)
-    assert "10 of 100" in row.remark
-
-
-def test_a_part_is_named_in_its_bar_or_else_in_the_legend():
-    bar = [Segment(94, "red", "quorum"), Segment(6, "black", "conflicts")]
-    axes = Figure().subplots()
-    draw_rows(axes, [RowGroup("Writes", ["mean"], [ChartRow("Raft", ["100"], bar)])], "ms")
-    assert {text.get_text() for text in axes.texts} == {"Writes", "mean", "100", "quorum"}
-    assert axes.get_legend_handles_labels()[1] == ["conflicts"]
+    assert [row.label for row in row_charts.latency(writes).rows] == ["writes"]
 
 
 @pytest.mark.parametrize(("share", "is_shown"), [(0.2, False), (0.7, True)])
 def test_the_crashed_site_is_drawn_if_most_users_are_there(tmp_path, share, is_shown):
     run = known.write(tmp_path, crashed_share=share)
-    assert ("Crashed site" in [group.heading for group in failover_groups(run)]) == is_shown
+    assert any("crashed site" in row.label for row in row_charts.failover(run).rows) == is_shown
 
 
 @pytest.mark.slow
