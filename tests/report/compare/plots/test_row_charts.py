@@ -2,27 +2,22 @@
 
 from __future__ import annotations
 
-from statistics import median_low
-from consensus_bench.report.document.blocks import figure_names
-
-from consensus_bench.report.compare.plots import row_charts
-
-import math
 from pathlib import Path
+from statistics import median_low
 
 import known_runs as known
-import pandas as pd
 import pytest
-import run_folder
 from matplotlib.figure import Figure
 
 import consensus_bench
 from consensus_bench.report.common.pages.write import write_page
 from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.page.sections import sections
+from consensus_bench.report.compare.plots import row_charts
 from consensus_bench.report.compare.plots.figures import world
 from consensus_bench.report.compare.samples.latency_rows import conflict_levels
 from consensus_bench.report.compare.write import draw_panels
+from consensus_bench.report.document.blocks import figure_names
 from consensus_bench.report.memo import remembering
 from tools.live_browser import BROWSER, opened_tab
 
