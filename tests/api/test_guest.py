@@ -6,7 +6,7 @@ import pytest
 from released import RELEASES, unpack
 
 import consensus_bench
-from consensus_bench.report.study.sections import StudyReport
+from consensus_bench.report.study.folder import StudyReport
 
 REFERENCE = Path(__file__).parents[2] / "results" / "reference"
 SMALL = {"protocols": "raft", "sites": "Virginia,Ohio,Oregon", "clients": 1, "runs": 1, "jobs": 1}

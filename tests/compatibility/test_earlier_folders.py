@@ -20,7 +20,7 @@ from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.study import how_to_finish
 from consensus_bench.inputs.workloads.sources import trace_of
-from consensus_bench.report.study.sections import next_command
+from consensus_bench.report.study.folder import next_command
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
 

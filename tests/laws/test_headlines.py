@@ -14,7 +14,7 @@ import consensus_bench
 from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.document.winners import verdicts_as_data
-from consensus_bench.report.study.sections import StudyReport
+from consensus_bench.report.study.folder import StudyReport
 
 RESULTS = Path(__file__).parents[2] / "results"
 NUMBER = re.compile(r"\d[\d,.]*\d|\d")

@@ -4,6 +4,7 @@ import io
 
 import pytest
 from click.testing import CliRunner
+from consensus_bench.report.failover.tables import impact_tables, sites_table
 from rich.console import Console
 
 import consensus_bench
@@ -11,8 +12,7 @@ from consensus_bench.cli.diff import command as diff
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
-from consensus_bench.report.failover.tables import impact_tables, sites_table
-from consensus_bench.report.study.sections import StudyReport, print_results, print_study
+from consensus_bench.report.study.folder import StudyReport, print_results, print_study
 
 pytestmark = pytest.mark.slow
 

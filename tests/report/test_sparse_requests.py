@@ -3,11 +3,11 @@
 import pandas as pd
 import pytest
 from comparison_rows import printed
+from consensus_bench.report.study.values import StudyValues
 
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
 from consensus_bench.report.common.outcomes.caveats import has_sparse_requests
-from consensus_bench.report.study.values import StudyValues
 
 CRASH = {"sites": ["Virginia", "Ohio", "Oregon"], "fault": "crash:leader@6+3", "jobs": 1}
 

@@ -7,9 +7,9 @@ import tomllib
 
 import pandas as pd
 import pytest
+from consensus_bench.report.study.verdicts import verdicts
 
 import consensus_bench
-from consensus_bench.report.study.verdicts import verdicts
 from tools.results import load_map
 
 EXAMPLE = tomllib.loads(load_map.STUDY.read_text(encoding="utf-8"))

@@ -20,7 +20,7 @@ _SPOKEN: Final = {0.0: "zero", math.inf: "unbounded"}
 _NAMED_VALUES: Final = 3
 """More values than these are quoted as a range."""
 _NAMED_ROWS: Final = 3
-_NO_WINNER: Final = {
+NO_WINNER: Final = {
     "tie": "the protocols tie",
     "trade-off": "there is a trade-off",
     "uncertain": "the order is unclear",
@@ -68,6 +68,11 @@ class _Quantity(NamedTuple):
         return {text: [name for name in known if self.text(name) == text] for text in map(self.text, ordered)}
 
 
+def spoken(row: Row, protocol: str) -> str:
+    """Give a protocol's first value as a sentence has it."""
+    return _Quantity(row, 0).text(protocol)
+
+
 def headline(topic: Topic) -> Headline:
     """State the verdict with the values on which it rests, then its doubts and the rows in which it changes."""
     rows = topic.deciding_rows
@@ -113,7 +118,7 @@ def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
     else:
         first, *others = (_ranked([row])[0] for row in rows if _ranked([row]))
         has_order = any(each.kind == "win" for each in found.duels.values())
-        claim = "no protocol clearly beats all others" if has_order else _NO_WINNER[found.kind]
+        claim = "no protocol clearly beats all others" if has_order else NO_WINNER[found.kind]
         yield _sentence(f"{claim}: {_quote(first)}")
         yield from (_sentence(_quote(each)) for each in others)
     yield from _pairs(_protocols(rows), found)
@@ -198,7 +203,7 @@ def _outcomes(topic: Topic, verdicts: Iterable[tuple[Row, Verdict]], praise: tup
 
 
 def _outcome(found: Verdict, praise: tuple[str, str]) -> str:
-    return _wins(found, praise) if found.winners else _NO_WINNER[found.kind]
+    return _wins(found, praise) if found.winners else NO_WINNER[found.kind]
 
 
 def _where(topic: Topic, rows: Sequence[Row]) -> str:

@@ -32,12 +32,12 @@ def topic_table(topic: Topic) -> Table:
     for row in topic.rows:
         found = verdict([row]) if is_ranked(row) else None
         if found:
-            best |= {(len(lines), 1 + protocols.index(name), position) for name, position in _leads(row, found)}
+            best |= {(len(lines), 1 + protocols.index(name), position) for name, position in leads(row, found)}
         cells = [cell(row, name, usual) + DOUBT_MARK * _has_other_doubt(row, name, said) for name in protocols]
-        lines.append([_label(row, usual), *cells, outcome(found, [*row.cells]) if found else ""])
+        lines.append([row_label(row, usual), *cells, outcome(found, [*row.cells]) if found else ""])
         lines += [[*line, ""] for line in detail_lines(row, protocols, usual)]
 
-    columns = [_heading(topic), *map(display_name, protocols), BEST]
+    columns = [heading(topic), *map(display_name, protocols), BEST]
     if not any(line[-1] for line in lines):
         columns, lines = columns[:-1], [line[:-1] for line in lines]
     others = doubts(row for row in topic.rows if any(_has_other_doubt(row, name, said) for name in row.cells))
@@ -103,7 +103,7 @@ def detail_lines(row: Row, protocols: Sequence[str], usual: Sequence[Measure] = 
             yield [_INDENT + detail.label, *(next(shares[name]) for name in protocols)]
         else:
             cells = (cell(detail, name, usual) if name in detail.cells else "" for name in protocols)
-            yield [_INDENT + _label(detail, usual), *cells]
+            yield [_INDENT + row_label(detail, usual), *cells]
             yield from ([_INDENT + label, *rest] for label, *rest in detail_lines(detail, protocols, usual))
 
 
@@ -131,7 +131,7 @@ def _has_other_doubt(row: Row, protocol: str, said: Mapping[str, Sequence[str]])
     return any(each.doubt and protocol not in said.get(each.doubt, ()) for each in row.cells.get(protocol, ()))
 
 
-def _leads(row: Row, found: Verdict) -> Iterator[tuple[str, int]]:
+def leads(row: Row, found: Verdict) -> Iterator[tuple[str, int]]:
     """Yield each winner with the position of each measure in which it leads all losers."""
     losers = [name for name in row.cells if name not in found.winners]
     for name in found.winners:
@@ -153,13 +153,15 @@ def _names(measures: Iterable[Measure]) -> str:
     return " / ".join(measure.name for measure in measures)
 
 
-def _heading(topic: Topic) -> str:
+def heading(topic: Topic) -> str:
+    """Name what a table shows, with the measures and the unit of its first row."""
     measures = topic.rows[0].measures
     statistics = ", ".join(filter(None, [_names(measures), _unit(measures)]))
     return f"{topic.heading} ({statistics})" if topic.heading and statistics else topic.heading or statistics
 
 
-def _label(row: Row, usual: Sequence[Measure]) -> str:
+def row_label(row: Row, usual: Sequence[Measure]) -> str:
+    """Return a row's label, with the names of its measures unless they are the ``usual`` ones."""
     is_plain = len(row.measures) == 1 or row.between != " / " or _names(row.measures) == _names(usual)
     return row.label if is_plain else f"{row.label} ({_names(row.measures)})"
 

@@ -108,6 +108,7 @@ def _print_topic(headline: Headline, blocks: Sequence[Block], console: Console) 
     print_below([" ".join(headline.details)])
     for block in blocks:
         if isinstance(block, Table):
+            print_below([block.caption and f"{block.caption[0].upper()}{block.caption[1:]}:"])
             _print_aligned(block, console)
             print_below([block.footnote])
         else:
@@ -128,6 +129,10 @@ def _print_aligned(table: Table, console: Console) -> None:
     from rich.cells import cell_len
 
     labels, *widths = (max(map(cell_len, column)) + _GAP for column in zip(table.columns, *table.rows, strict=True))
+    if table.texts > 1:  # a detail's label can use the empty text columns beside it
+        labels = max(cell_len(label) for label, second, *_ in (table.columns, *table.rows) if second) + _GAP
+        longest = max(cell_len(label) for label, *_ in table.rows) + _GAP
+        widths[table.texts - 2] += max(0, longest - labels - sum(widths[: table.texts - 1]))
     room = console.width - sum(widths)
     if room < _LEAST_LABEL and console.is_terminal:
         console.print(table_grid(table), soft_wrap=False)
@@ -145,7 +150,9 @@ def _aligned_lines(table: Table, label_width: int, widths: Sequence[int]) -> Ite
         for column, (cell, width) in enumerate(zip(cells, widths, strict=True), 1):
             pieces = table.marked(row, column, cell)
             value = Line.assemble(*((text, "bold" if is_best else "") for text, is_best in pieces))
-            value.pad_left(_GAP if table.columns[column] == BEST else width - value.cell_len)
+            is_text = column < table.texts or table.columns[column] == BEST
+            value.pad_left(_GAP if is_text else width - value.cell_len)
+            value.pad_right(width - value.cell_len)
             values += value
 
         line = Line(_INDENT + label)

@@ -1,4 +1,4 @@
-"""Looks up the unit and the direction of a study's columns in the metrics' declarations."""
+"""Looks up the unit and the statistic of a study's columns in the metrics' declarations."""
 
 from __future__ import annotations
 
@@ -21,11 +21,6 @@ def unit_of(column: str) -> str:
     """Return the unit, or "" for a count, a share or a column that is no metric."""
     declared = _DECLARED.get(column.removeprefix("contended_").removeprefix("private_"))
     return declared.unit if declared else ""
-
-
-def higher_is_better(column: str) -> bool:
-    """Return the direction of a declared metric."""
-    return _DECLARED[column].better == "higher"
 
 
 def uses_medians(column: str, outages: bool) -> bool:

@@ -3,16 +3,40 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
 
 from consensus_bench.experiments.metrics.definition import samples_needed
+from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.folder.elections import QUANTILES, TIMES, summary
 from consensus_bench.report.estimates import exact, of_seeds, of_trials
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
 
 _LABELS: Final = {"p50": "median", "min": "shortest", "max": "longest"}
 _SHARES: Final = {f"p{100 * share:g}": share for share in QUANTILES}
+_MEDIAN: Final = Measure(
+    key="p50_ms", name="median", number=rounded, unit="ms", words={math.inf: "timed out"}, better="lower", paired="t"
+)
+_TAIL: Final = replace(_MEDIAN, key="p99_ms", name="p99")
+
+
+def series_topic(series: Iterable[Mapping[str, Any]]) -> Topic:
+    """Rank protocols by the statistics that each seed's series of trials has. An empty one has timed out."""
+    times: dict[str, dict[int, Mapping[str, Any]]] = {}
+    for each in series:
+        times.setdefault(each["protocol"], {})[each["seed"]] = each
+
+    def estimate(seeds: Mapping[int, Mapping[str, Any]], measure: Measure) -> Estimate:
+        stored = {seed: each[measure.key] for seed, each in seeds.items() if measure.key in each}
+        by_seed = {seed: math.inf if math.isnan(ms) else ms for seed, ms in stored.items()}
+        return of_seeds(by_seed, is_steady=True, is_tail=measure is _TAIL)
+
+    cells = {name: (estimate(seeds, _MEDIAN), estimate(seeds, _TAIL)) for name, seeds in times.items()}
+    row = Row(condition="election", label="", measures=(_MEDIAN, _TAIL), cells=cells)
+    praise = ("elects a leader soonest", "elect a leader soonest")
+    return Topic(metric="elections", heading="time to elect a leader", praise=praise, rows=(row,))
 
 
 def election_topic(protocol: str, elect_ms: Sequence[float | None]) -> Topic:

@@ -42,7 +42,8 @@ class LatencyRuns:
         self.rows = rows
         self.manifest = manifest
         self._records: dict[tuple[str, str, str], dict[str, dict[str, Any]]] = {}
-        for row in records(rows):
+        self.records = records(rows)
+        for row in self.records:
             by_seed = self._records.setdefault((row["protocol"], row["site"], row["metric"]), {})
             by_seed[str(row["seed"])] = row
 

@@ -3,6 +3,7 @@
 import shlex
 
 import pytest
+from consensus_bench.report.failover.conclusions import fault_table
 
 from consensus_bench.contract import Cluster, ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
@@ -14,7 +15,6 @@ from consensus_bench.experiments.config.scenario import load_scenario, make_scen
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.runs.probes import longer_timers
 from consensus_bench.protocols.raft.etcd import EtcdOptions, RaftEtcd
-from consensus_bench.report.failover.conclusions import fault_table
 from consensus_bench.report.failover.results import FailoverResults
 
 SITES = ["us-east-1a", "us-east-1b", "us-west-2"]

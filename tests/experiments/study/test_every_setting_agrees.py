@@ -12,6 +12,7 @@ from typing import Annotated, NamedTuple, get_args, get_origin
 
 import msgspec
 import pytest
+from consensus_bench.report.study.sites import site_tables
 from pandas import DataFrame
 
 from consensus_bench.api.running import run_experiment
@@ -36,7 +37,6 @@ from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.document.blocks import Table
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.study.extents import value_words
-from consensus_bench.report.study.sites import site_tables
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.workload import Workload
 

@@ -4,14 +4,14 @@ from math import isnan, nan
 
 import pandas as pd
 import pytest
+from consensus_bench.report.failover.conclusions import block_of, compared_trials, fault_answer, fault_table
+from consensus_bench.report.failover.tables import impact_tables
 
 import consensus_bench
 from consensus_bench.report.common.outcomes.impact import LOST_CLIENTS, NEAREST, beside_worst_site, overview_rows
 from consensus_bench.report.common.setup.roles import new_leader_tables
 from consensus_bench.report.failover.charts import trial_groups
-from consensus_bench.report.failover.conclusions import block_of, compared_trials, fault_answer, fault_table
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.failover.tables import impact_tables
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 

@@ -7,13 +7,13 @@ from itertools import product
 import pandas as pd
 import pytest
 import run_folder
+from consensus_bench.report.study.sites import site_tables
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.study.curves import Curves, Line, PlotSpec, _styles
+from consensus_bench.report.study.folder import StudyReport, next_command
 from consensus_bench.report.study.notes import moving_clients
-from consensus_bench.report.study.sections import StudyReport, next_command
-from consensus_bench.report.study.sites import site_tables
 
 SITES = {"eu-west-1": 100, "ap-northeast-1": 300, "ALL": 150}
 

@@ -7,15 +7,15 @@ from itertools import product
 import pandas as pd
 import pytest
 import run_folder
+from consensus_bench.report.study.sites import site_tables
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.experiments.failover import trial
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.report.common.outcomes.caveats import COORDINATED_OMISSION
 from consensus_bench.report.study.curves import PlotSpec
+from consensus_bench.report.study.folder import StudyReport
 from consensus_bench.report.study.query import curves
-from consensus_bench.report.study.sections import StudyReport
-from consensus_bench.report.study.sites import site_tables
 
 CLUSTER = {"protocols": ["multi-paxos"], "sites": ["Virginia", "Dublin", "Tokyo"]}
 

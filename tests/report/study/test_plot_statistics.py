@@ -11,7 +11,7 @@ import pytest
 
 import consensus_bench
 from consensus_bench.report.study.export import _write_csv
-from consensus_bench.report.study.sections import StudyReport
+from consensus_bench.report.study.folder import StudyReport
 
 P50_MS = {"Ohio": 40.0, "Seoul": 200.0, "ALL": 45.0}
 WEIGHTED_MS = 120.0

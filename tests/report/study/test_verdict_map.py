@@ -12,6 +12,8 @@ import pandas as pd
 import pytest
 import run_folder
 from click.testing import CliRunner
+from consensus_bench.report.study.verdict_map import _boxes, verdict_map
+from consensus_bench.report.study.verdicts import Claim, verdicts
 from matplotlib.colors import to_hex
 from matplotlib.figure import Figure
 from text_checks import numbers
@@ -20,9 +22,7 @@ import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.study.configuration import fixed_conditions
-from consensus_bench.report.study.sections import StudyReport, next_command
-from consensus_bench.report.study.verdict_map import _boxes, verdict_map
-from consensus_bench.report.study.verdicts import Claim, verdicts
+from consensus_bench.report.study.folder import StudyReport, next_command
 from consensus_bench.report.study.winner_map import winner_map
 
 RAFT = {"mean_ms": 200.0, "p99_ms": 300.0}
