@@ -146,7 +146,7 @@ def _cpu_factor(search: _Search) -> float:
 
 
 def _is_estimate(search: _Search) -> bool:
-    return search.get("variant", "configured") != "configured"
+    return str(search.get("variant", "configured")) != "configured"
 
 
 def _with_own_doubts(found: Estimate, seeds: Sequence[_Search]) -> Estimate:
