@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
@@ -12,6 +13,7 @@ if TYPE_CHECKING:
     from pandas import DataFrame, Series
 
 _AT_OTHER_SITES: Final = {"downtime_ms": "other_sites_ms", "longest_wait_ms": "other_sites_wait_ms"}
+_WEIGHTED: Final = re.compile(r"(read_|write_)?sites_(mean|p\d+)_ms")
 _LINK_FAULTS: Final = (
     "partition", "flapping", "swizzle", "slow-link", "lossy-link", "dropping-link", "duplicating-link",
     "reordering-link",
@@ -32,7 +34,7 @@ def migrate_latencies(rows: DataFrame, shares: Mapping[str, float] | None = None
     Up to 0.17.0, they counted each operation once, and only the ``sites_`` columns weighted the sites and seeds. Where
     those are missing, the mean over all sites follows from the sites' own rows and ``shares``.
     """
-    weighted = {name.replace("sites_", ""): name for name in rows if "sites_" in name and name.endswith("_ms")}
+    weighted = {name.replace("sites_", ""): name for name in rows.columns if _WEIGHTED.fullmatch(name)}
     pairs = {plain: name for plain, name in weighted.items() if plain in rows}
     reported = rows.assign(**{plain: rows[name].astype(float).fillna(rows[plain]) for plain, name in pairs.items()})
     if not {"site", "metric", "mean_ms"} <= {*rows}:

@@ -28,12 +28,12 @@ def latency_runs(run: ComparisonFolder) -> LatencyRuns:
     rows[BELOW_BOUND_COLUMN] = rows["protocol"].isin(too_fast(run))
     rows["leader_changes"] = rows["protocol"].map(scorecard_column(run, "leader_changes"))
     rows["falls_behind"] = _falls_behind(run, rows)
-    rows["outage_ms"] = rows["outage_ms"].mask(_never_recovers(run, rows), math.inf)
+    rows.loc[_never_recovers(run, rows), "outage_ms"] = math.inf
     if len(run.faults):
         rows["injected_faults"] = _injected_faults(run, rows)
     if has_several_groups(run.recorded):
-        waits_ms = longest_waits_ms(run.operations) if len(run.operations) else {}
-        rows["longest_wait_ms"] = rows["protocol"].map(waits_ms)
+        has_waits = len(run.operations) > 0
+        rows["longest_wait_ms"] = rows["protocol"].map(longest_waits_ms(run.operations)) if has_waits else math.nan
     return LatencyRuns(rows, run.recorded)
 
 

@@ -49,7 +49,7 @@ def utilization_topic(resources: Frame, protocols: Sequence[str], city: Callable
 def _cells(rows: Frame, columns: Sequence[str], protocols: Sequence[str]) -> dict[str, tuple[Estimate, ...]]:
     means = rows.groupby(["protocol", rows["seed"].astype(int)])[[*columns]].mean()
     return {
-        name: tuple(of_seeds(means.loc[name, column].to_dict(), is_steady=False) for column in columns)
+        name: tuple(of_seeds(means[column][name].to_dict(), is_steady=False) for column in columns)
         for name in protocols
         if name in means.index
     }
