@@ -5,7 +5,7 @@ import re
 
 import consensus_bench
 from consensus_bench.api.kinds import kind_at
-from consensus_bench.report.answers.real_code import EPAXOS_CAVEATS
+from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.readers import kind_of
 

@@ -71,7 +71,7 @@ def main() -> None:
     source = "consensus_bench" / package
     tests = arguments.tests or [str("tests" / (package.parent if package.suffix else package))]
     if not package.parts or not (ROOT / source).exists():
-        parser.error("PACKAGE must be a folder or a .py file below consensus_bench/, such as report/winners")
+        parser.error("PACKAGE must be a folder or a .py file below consensus_bench/, such as report/topics")
     for test in tests:
         if not (ROOT / test.partition("::")[0]).exists():
             parser.error(f"{test} does not exist; name the tests with TESTS")

@@ -12,9 +12,11 @@ from matplotlib.figure import Figure
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.answers.answer import Answer
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.document.winners import verdicts_as_data
+from consensus_bench.report.model import Topic
 from consensus_bench.report.samples import printed_searches
-from consensus_bench.report.winners.downtime import decide_downtime
+from consensus_bench.report.topics.outage_times import times_row
 
 REFERENCE = Path(__file__).parents[2] / "results/reference"
 SMALL = {"protocols": ["raft"], "sites": ["Virginia", "Oregon", "Dublin"], "jobs": 1}
@@ -98,8 +100,9 @@ def test_every_metric_has_its_winners(run):
 
 
 def test_an_endless_outage_is_valid_json():
-    decision = decide_downtime({"a": [np.float64(5)] * 3, "b": [math.inf] * 3}, spread_ms=1000)
-    data = json.loads(json.dumps(Answer("failover", decision, "").as_data(), allow_nan=False))
+    trials = pd.DataFrame({"protocol": [*"aaabbb"], "seed": [1, 2, 3] * 2, "ms": [np.float64(5)] * 3 + [math.inf] * 3})
+    row = times_row(trials, Manifest(protocols=["a", "b"]), "ms", condition="", label="")
+    [data] = json.loads(json.dumps(verdicts_as_data(Topic(metric="failover", rows=(row,))), allow_nan=False))
     assert (data["winners"], data["values"]["median"]) == (["a"], {"a": 5, "b": "unbounded"})
 
 

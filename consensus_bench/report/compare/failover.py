@@ -19,7 +19,6 @@ from consensus_bench.folder.comparison import (
     SURVIVING_WAIT,
     WAITS,
 )
-from consensus_bench.report.answers.real_code import failover_caveats, imdea_caveats
 from consensus_bench.report.common.notes import as_notes, condition
 from consensus_bench.report.common.outcomes.caveats import failover_best_case
 from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE
@@ -72,6 +71,7 @@ from consensus_bench.report.topics.outage_times import (
     tail_of,
     times_row,
 )
+from consensus_bench.report.topics.real_code import failover_caveats, imdea_caveats
 
 _OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
 _SURVIVING: Final = (MAIN, "surviving sites", "at surviving sites")

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.comparison import HEAVY_LOAD
-from consensus_bench.report.answers.real_code import latency_caveats, leader_disk_caveats
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import as_notes
 from consensus_bench.report.compare.circumstances import circumstances, without_timeouts
@@ -26,6 +25,7 @@ from consensus_bench.report.topics.availability import AVAILABILITY, availabilit
 from consensus_bench.report.topics.latency import P99, commit_row, latency_topic, median_row, percentile_row
 from consensus_bench.report.topics.latency_notes import latency_notes, seed_questions
 from consensus_bench.report.topics.latency_parts import Causes
+from consensus_bench.report.topics.real_code import latency_caveats, leader_disk_caveats
 from consensus_bench.report.topics.sweeps import conflict_topic, load_topic
 from consensus_bench.report.topics.workloads import other_workload_rows
 

@@ -14,7 +14,6 @@ from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.experiments.metrics.outage_causes import usual_cause
 from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.answers.real_code import failover_caveats, imdea_caveats, leader_disk_caveats
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.common.outcomes.caveats import with_local_reads
@@ -32,6 +31,7 @@ from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.fault_trials import FaultTrials, by_protocol
+from consensus_bench.report.topics.real_code import failover_caveats, imdea_caveats, leader_disk_caveats
 from consensus_bench.simulation.faults.kinds import AdminCommand
 
 _NEARLY: Final = 0.9

@@ -9,7 +9,6 @@ from consensus_bench.contract.text import joined
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
 from consensus_bench.folder.throughput import LATENCY_TARGET, NO_LOAD, UNEXPLAINED
-from consensus_bench.report.answers.real_code import is_best_case_of_epaxos, order_caveats
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import Note, condition, open_question
 from consensus_bench.report.common.places import Places
@@ -18,6 +17,7 @@ from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Row
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.maxima import Maximum
+from consensus_bench.report.topics.real_code import is_best_case_of_epaxos, order_caveats
 
 _Maxima: TypeAlias = Mapping[str, Maximum]
 SECOND_ESTIMATE: Final = Note("The highest maximum is rough: its two estimates differ.", "Plan with the lower one.")

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.answers.real_code import leader_disk_caveats
+from consensus_bench.report.topics.real_code import leader_disk_caveats
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 MANIFEST = Manifest(

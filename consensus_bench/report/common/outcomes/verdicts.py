@@ -12,7 +12,6 @@ from consensus_bench.report.frames import Frame
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
 
 MISSED: Final = "a fault missed"
-TOLERATED: Final = "Tolerated failures"
 
 
 def injected_rows(faults: Frame, load_s: float = 0) -> Frame:

@@ -9,7 +9,6 @@ from consensus_bench.experiments.config.system_presets import imitates_system, o
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import Note, as_notes
-from consensus_bench.report.winners.decision import Reason
 
 
 def system_presets(manifest: Manifest) -> dict[str, str]:
@@ -25,12 +24,12 @@ def searched_with(manifest: Manifest, batched: Collection[str]) -> Iterator[str]
         yield from as_notes([fact], "condition", "throughput")
 
 
-def batching_alone(manifest: Manifest, batched: Collection[str], rivals: Collection[str]) -> dict[str, Reason]:
+def batching_alone(manifest: Manifest, batched: Collection[str], rivals: Collection[str]) -> list[str]:
     """Return those of ``batched`` that the search chose to batch, if one of their ``rivals`` had to do without."""
     chosen = [label for label, _ in _left_to_preset(manifest, batched)]
     options = manifest.settings.get("options", {})
     unbatched = [name for name in rivals if name not in chosen and "batch_size" not in options.get(name, ())]
-    return dict.fromkeys(chosen, "batches alone") if unbatched else {}
+    return chosen if unbatched else []
 
 
 def saturated_without(manifest: Manifest, saturated: Collection[str]) -> Iterator[str]:

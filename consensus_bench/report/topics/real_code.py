@@ -8,10 +8,7 @@ from typing import Any, Final
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import split_entry
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
 from consensus_bench.report.load import ComparisonFolder
-from consensus_bench.report.memo import remembered
-from consensus_bench.report.winners.decision import Decision
 from consensus_bench.simulation.faults.targets import parse_selector
 
 EPAXOS_CAVEATS: Final = {
@@ -63,13 +60,6 @@ def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ..
     return (LATENCY_CAVEAT,)
 
 
-def throughput_caveats(run: ComparisonFolder, *decisions: Decision) -> tuple[str, ...]:
-    """Say if EPaxos wins one of the ``decisions`` at a load that its hot key bears only with this project's order."""
-    manifest = run.recorded
-    ops = max(best_case_ops(manifest, decision) for decision in decisions)
-    return order_caveats(ops * _hot_write_share(run), quorum_round_ms(manifest)) if ops else ()
-
-
 def estimate_caveats(run: ComparisonFolder, stated: Iterable[str] = ()) -> Iterator[str]:
     """Say which of a comparison's estimated maxima the published measurements do not confirm, unless ``stated``."""
     manifest = run.recorded
@@ -80,24 +70,11 @@ def estimate_caveats(run: ComparisonFolder, stated: Iterable[str] = ()) -> Itera
         yield "Followers that batch are not validated."
 
 
-def best_case_ops(manifest: Manifest, decision: Decision) -> float:
-    """Return the throughput with which the best case of EPaxos wins, or 0."""
-    winners = [name for name in best_cases(manifest, decision.winners) if _is_epaxos(manifest, name)]
-    return max((decision.values["maximum"][name] for name in winners), default=0)
-
-
 def order_caveats(hot_writes_per_s: float, round_ms: float) -> tuple[str, ...]:
     """Say if a key with this load needs this project's order, given the round trip to a quorum."""
     if round_ms > _REGION_MS and hot_writes_per_s * round_ms / 1000 > _STALLING_WRITES:
         return (_ORDER_CAVEAT,)
     return ()
-
-
-@remembered
-def _hot_write_share(run: ComparisonFolder) -> float:
-    if run.recorded.workload.keys in ("trace", "trace-mix") and len(run.operations):
-        return hot_write_share(run.recorded, run.operations[["site", "kind", "key"]].itertuples(index=False))
-    return hot_write_share(run.recorded)
 
 
 def failover_caveats(

@@ -1,1 +1,0 @@
-"""Puts the decisions of ``report.winners`` into words, with one module per metric."""
