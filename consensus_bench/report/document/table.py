@@ -7,6 +7,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from consensus_bench.contract.text import joined
 from consensus_bench.report.common.formatting import MISSING, display_name
 from consensus_bench.report.document.blocks import BEST, Table
@@ -43,6 +45,28 @@ def topic_table(topic: Topic) -> Table:
     others = doubts(row for row in topic.rows if any(_has_other_doubt(row, name, said) for name in row.cells))
     footnote = " ".join([DOUBT_MARK, *doubt_sentences(others, protocols)]) if others else ""
     return Table("", columns, lines, footnote=footnote, best=frozenset(best), pairs=True)
+
+
+def stacked_table(titled: Sequence[tuple[str, Topic]]) -> Table:
+    """Put topics below each other, each under its title, for a paper. It has no verdicts, parts or recorded text."""
+    names = [*dict.fromkeys(display_name(name) for _, topic in titled for name in topic.protocols)]
+    lines: list[list[str]] = []
+    best: set[tuple[int, int, int]] = set()
+    footnotes = []
+    for title, topic in titled:
+        table = topic_table(replace(topic, rows=tuple(map(_only_numbers, topic.rows))))
+        heading, *columns = table.columns
+        lines.append([f"{title}: {heading}", *[""] * len(names)])
+        best |= {(len(lines) + row, 1 + names.index(columns[column - 1]), at) for row, column, at in table.best}
+        for label, *cells in table.rows:
+            by_name = dict(zip(columns, cells, strict=True))
+            lines.append([_INDENT + label, *(by_name.get(name, MISSING) for name in names)])
+        footnotes.append(table.footnote)
+    return Table("", ["", *names], lines, footnote=" ".join(filter(None, footnotes)), best=frozenset(best), pairs=True)
+
+
+def _only_numbers(row: Row) -> Row:
+    return replace(row, details=tuple(each for each in row.details if isinstance(each, Row) and not each.is_part))
 
 
 def is_ranked(row: Row) -> bool:
