@@ -19,6 +19,7 @@ from consensus_bench.report.compare.latency import tail_rows, workload_rows
 from consensus_bench.report.document.table import detail_lines, with_unit
 from consensus_bench.report.failover.summary import fault_trials
 from consensus_bench.report.model import Row
+from consensus_bench.report.study.folder import StudyReport
 from consensus_bench.report.topics.outage_times import phase_rows
 
 pytestmark = [
@@ -101,3 +102,14 @@ def test_a_failover(tmp_path):
     assert "timeline-1" in tips
     for name, own in tips.items():
         check_points(own, chart_data(run.figure(name.removesuffix("-1"))))
+
+
+def test_a_study(tmp_path):
+    run = StudyReport(unpack(RELEASES[-1], "study", tmp_path))
+    tips = tooltips(run, tmp_path)
+    known = run.estimates.query("site == 'ALL'")
+    assert tips
+    for tip in (tip for own in tips.values() for tip in own):
+        for name, text in tip["values"]:
+            own = known[known["protocol"].map(display_name) == name]
+            check_points([{"values": [(name, text)]}], own[["value"]].assign(line=name))
