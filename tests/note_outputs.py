@@ -5,9 +5,9 @@ import re
 
 import consensus_bench
 from consensus_bench.api.kinds import kind_at
-from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.readers import kind_of
+from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS
 
 FLAG = re.compile(r"--[a-z]\S*")
 SWEEPS = ("load", "conflict")

@@ -4,13 +4,13 @@ import known_runs as known
 import pandas as pd
 import pytest
 import run_folder
+from consensus_bench.report.answers.open_questions import open_in_downtime
 from consensus_bench.report.failover.conclusions import rough_medians
+from consensus_bench.report.winners.downtime import decide_downtime
 
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.answers.open_questions import open_in_downtime
 from consensus_bench.report.topics.saturation import RESOURCE_NAMES, full_resources
-from consensus_bench.report.winners.downtime import decide_downtime
 
 
 def manifest(rate=0, **scenario):

@@ -11,11 +11,11 @@ from comparison_rows import lines
 from consensus_bench.report.failover.conclusions import fault_answer
 from released import unpack
 
-from consensus_bench.report.topics.real_code import FAILOVER_CAVEAT
 from consensus_bench.report.common.outcomes.impact import overview_rows
 from consensus_bench.report.compare.page.significance import differences
 from consensus_bench.report.compare.plots.over_time import before_and_after
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.topics.real_code import FAILOVER_CAVEAT
 
 
 @pytest.mark.parametrize(

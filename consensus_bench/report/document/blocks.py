@@ -33,10 +33,9 @@ class Text(msgspec.Struct, frozen=True):
 class Table(msgspec.Struct, frozen=True):
     """A table of formatted cells. The first ``texts`` columns are text, and the rest are right-aligned numbers.
 
-    In HTML, a ``grouped`` table shows its first column as subheadings. The tables with one ``collapsed`` label are
-    hidden behind it until clicked. ``best`` lists the cells to set in bold, each as its row, its column and 0. Only a
-    table that gives another number there has its cells read as several values, such as "140 / 295", which it counts.
-    So has a table with ``pairs``. A comparison's report omits a long table that has a ``data_file``, and names that.
+    In HTML, a ``grouped`` table shows its first column as subheadings. ``best`` lists the values to set in bold, each
+    as its row, its column and its position in the cell. Only a table with ``pairs`` has cells with several values, such
+    as "140 / 295". A comparison's report omits a long table that has a ``data_file``, and names that file.
     """
 
     caption: str
@@ -44,7 +43,6 @@ class Table(msgspec.Struct, frozen=True):
     rows: list[list[str]]
     texts: int = 1
     grouped: bool = False
-    collapsed: str = ""
     footnote: str = ""
     best: frozenset[tuple[int, int, int]] = frozenset()
     pairs: bool = False
@@ -52,8 +50,7 @@ class Table(msgspec.Struct, frozen=True):
 
     def marked(self, row: int, column: int, cell: str) -> list[tuple[str, bool]]:
         """Split ``cell``, which is at that position, into pieces of text, each with whether it is a best value."""
-        has_pairs = self.pairs or any(position for _, _, position in self.best)
-        pieces = re.split(r"( / | \([^()]*\)$)", cell) if has_pairs else [cell]
+        pieces = re.split(r"( / | \([^()]*\)$)", cell) if self.pairs else [cell]
         return [(text, (row, column, index / 2) in self.best) for index, text in enumerate(pieces) if text or not index]
 
     @property
