@@ -11,6 +11,8 @@ import msgspec
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import Note
 
+NARROW_INCHES: Final = 6.0
+"""Figures below this width use the layout for a paper column or a phone."""
 BEST: Final = "Best"
 """The heading of the last column of a topic's table, which has each row's verdict."""
 

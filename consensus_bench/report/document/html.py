@@ -11,9 +11,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.report.common.drawing.style import NARROW_INCHES
-from consensus_bench.report.common.pages.origin import ORIGIN_STYLE, UNKNOWN_ORIGIN, Origin
 from consensus_bench.report.document.blocks import (
+    NARROW_INCHES,
     Block,
     Columns,
     Part,
@@ -24,13 +23,14 @@ from consensus_bench.report.document.blocks import (
     walk,
     with_content,
 )
+from consensus_bench.report.document.origin import ORIGIN_STYLE, UNKNOWN_ORIGIN, Origin
 
 if TYPE_CHECKING:
     from jinja2 import Template
 
 _FLAG: Final = re.compile(r"(?<![\w-])--[a-z][a-z-]{0,30}")
 """A command-line flag, which a browser would otherwise wrap after any of its hyphens."""
-_BEFORE_UNIT: Final = re.compile(r"(?<=\d) (?=%|(?:[mµ]?s|ops/s|[KM]B|km)\b)")
+_BEFORE_UNIT: Final = re.compile(r"(?:(?<=\d)|(?<=\dk)) (?=%|(?:[mµ]?s|ops/s|[KM]B|km)\b)")
 
 
 def page_html(title: str, parts: Sequence[Part], drawn: Mapping[str, str], origin: Origin = UNKNOWN_ORIGIN) -> str:

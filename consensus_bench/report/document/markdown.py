@@ -9,7 +9,6 @@ from itertools import count
 from typing import Final
 from urllib.parse import quote
 
-from consensus_bench.report.common.pages.origin import UNKNOWN_ORIGIN, Origin
 from consensus_bench.report.document.blocks import (
     BEST,
     Block,
@@ -23,6 +22,7 @@ from consensus_bench.report.document.blocks import (
     Text,
     with_content,
 )
+from consensus_bench.report.document.origin import UNKNOWN_ORIGIN, Origin
 
 _INLINE: Final = re.compile(r"[\\`*\[\]|~$]|&(?=#?\w+;)|(?<![^\W_])_|_(?![^\W_])")
 """Matches inline markup. An underscore inside a word is not markup."""

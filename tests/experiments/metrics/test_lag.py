@@ -17,7 +17,7 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.metrics.lag import Lag, lags
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.outcomes import lag as outcomes
+from consensus_bench.report.compare import lag as outcomes
 from consensus_bench.simulation.fault_free_world import Progress
 
 STEP_NS = 100_000_000
