@@ -24,12 +24,6 @@ def falling_behind(run: ComparisonFolder) -> list[str]:
     return [*as_notes(_behind_at_maximum(run), metric="throughput")]
 
 
-def lagging_at_clients(run: ComparisonFolder) -> list[str]:
-    """Return the leaderless protocols under which the replica at a client site falls behind without a fault."""
-    behind = {protocol for protocol, site in _flagged(run.resources) if site in run.shares}
-    return [] if len(run.faults) else [name for name in run.protocols if name in behind & {*run.recorded.leaderless}]
-
-
 def _behind_at_maximum(run: ComparisonFolder) -> list[str]:
     flagged = _flagged(run.lag)
     if flagged and len(run.throughput) and "keep_up_ops" in run.capacity:
