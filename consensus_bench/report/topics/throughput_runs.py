@@ -13,7 +13,7 @@ from consensus_bench.experiments.metrics.by_kind import prefixed
 from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.folder.throughput import CPU, HIGH_LOAD, HIGH_LOAD_OPERATIONS, NOT_SATURATED
+from consensus_bench.folder.throughput import HIGH_LOAD, HIGH_LOAD_OPERATIONS, NOT_SATURATED
 from consensus_bench.report.common.formatting import number
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import Named, named_bottleneck
@@ -76,7 +76,7 @@ def _latency(runs: Frame, column: str, is_short: bool) -> Estimate:
 def cpu_rows(found: Mapping[str, Maximum]) -> Iterator[Row]:
     """Yield the CPU time per operation at each maximum, except at a light load, where heartbeats set it."""
     busy = {name: each for name, each in found.items() if each.cpu_us > 0 and not each.is_light_load}
-    if any(each.resource != CPU for each in busy.values()):  # otherwise the bottleneck's details have it
+    if not all(each.cost.bottleneck_us_per_op for each in busy.values()):  # otherwise the bottleneck's details have it
         cells = {name: (exact(each.busiest_cpu_us),) for name, each in busy.items()}
         yield Row(condition="configured", label="CPU time, busiest replica", measures=(_BUSIEST_CPU,), cells=cells)
     if busy:
