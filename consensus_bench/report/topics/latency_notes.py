@@ -127,11 +127,12 @@ def _too_little_data(runs: LatencyRuns, deciding: Sequence[Row]) -> Iterator[Not
     if len(runs.protocols) < 2:
         return
     bounded = [name for name in runs.protocols if math.isfinite(runs.value(name, "mean_ms"))]
-    if any(runs.total(name, "count") < LEAST_OPERATIONS for name in bounded):
+    is_sparse = any(runs.total(name, "count") < LEAST_OPERATIONS for name in bounded)
+    if is_sparse:
         yield open_question("operations", "rank the latency", operations_flag(runs.manifest))
-    elif bounded and min(map(runs.seeds, runs.protocols)) == 1:
+    if bounded and min(map(runs.seeds, runs.protocols)) == 1:
         yield _one_seed(runs)
-    else:
+    elif not is_sparse:
         yield from seed_questions(deciding)
 
 

@@ -171,6 +171,7 @@ def peak_topic(levels: Frame, manifest: Manifest, early: Collection[str] = ()) -
     cells = {name: cells[name] for name in manifest.protocols if name in cells}
     cells = _with_doubts(cells, manifest, with_local_reads(manifest, manifest.protocols), early)
     row = _row("configured", ("of the given loads", ""), PEAK, cells)
+    row = replace(row, where={"options": "configured"})
     return Topic(metric="throughput", heading="load sweep", praise=PRAISE, rows=(row,))
 
 
