@@ -1,20 +1,17 @@
 """A row or column that says nothing new is not printed, but stays in the scores. known_runs.py explains the values."""
 
 import json
-import math
 
 import known_runs as known
-import pandas as pd
 import pytest
 from checking_helpers import slow_if
 from comparison_rows import lines
-from consensus_bench.report.failover.conclusions import fault_answer
 from released import unpack
 
-from consensus_bench.report.common.outcomes.impact import overview_rows
 from consensus_bench.report.compare.page.significance import differences
 from consensus_bench.report.compare.plots.over_time import before_and_after
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.failover.summary import fault_topic
 from consensus_bench.report.topics.real_code import FAILOVER_CAVEAT
 
 
@@ -32,28 +29,6 @@ def test_the_commit_latency_is_printed_if_one_protocol_commits_earlier(tmp_path,
     run = known.write(tmp_path, (known.summary, known.bounds), edit)
     assert ("commit only" in lines(run)) == is_printed
     assert run.scores.loc["raft", "commit_mean_ms"] == 213
-
-
-def failover_rows(**columns):
-    """Map each key to whether it is printed, for two trials of each of two protocols."""
-    times = {"downtime_ms": 1800.0, "unavailable_ms": 1800.0, "before_ms": 1.0, "after_ms": 1.0}
-    trials = pd.DataFrame({"protocol": [*"ppqq"], "seed": [1, 2, 1, 2], "end_state": "recovered", **times, **columns})
-    rows = overview_rows(
-        pd.concat([trials.assign(site="a"), trials.assign(site="ALL")], ignore_index=True), ["a"], None
-    )
-    return {key: bool(label) for key, label, _, _ in rows}
-
-
-@pytest.mark.parametrize(("waits_ms", "is_printed"), [([1810] * 4, False), ([1810, 1810, 2000, 2000], True)])
-def test_the_longest_wait_is_printed_if_it_differs_from_the_downtime(waits_ms, is_printed):
-    assert failover_rows(longest_wait_ms=waits_ms)["longest_wait_p50_ms"] == is_printed
-
-
-@pytest.mark.parametrize(
-    ("changes", "is_printed"), [([1, 1, math.nan, math.nan], False), ([1, 1, 0, 0], True), ([1, 1, 0, 2], True)]
-)
-def test_leader_changes_are_printed_unless_every_trial_has_one(changes, is_printed):
-    assert failover_rows(leader_changes=changes)["leader_changes"] == is_printed
 
 
 @pytest.mark.parametrize(
@@ -93,4 +68,4 @@ def test_real_epaxos_is_mentioned_only_if_a_key_stalled(tmp_path, stall_ms, coun
     run = FailoverResults(path.parent)
     run.trials[["downtime_ms", "other_sites_ms", "key_stall_ms"]] = 0.0
     run.trials.loc[run.trials["seed"] == run.trials["seed"].max(), "key_stall_ms"] = stall_ms
-    assert fault_answer(run, run.faults[0]).caveats.count(FAILOVER_CAVEAT) == count
+    assert fault_topic(run, run.faults[0]).notes.count(FAILOVER_CAVEAT) == count

@@ -1,7 +1,5 @@
 """Plain aggregates of ``throughputs()`` and ``downtimes()`` give the printed values, and ``winners`` is plain data."""
 
-import json
-import math
 from pathlib import Path
 
 import numpy as np
@@ -12,11 +10,7 @@ from matplotlib.figure import Figure
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.document.winners import verdicts_as_data
-from consensus_bench.report.model import Topic
 from consensus_bench.report.samples import printed_searches
-from consensus_bench.report.topics.outage_times import times_row
 
 REFERENCE = Path(__file__).parents[2] / "results/reference"
 SMALL = {"protocols": ["raft"], "sites": ["Virginia", "Oregon", "Dublin"], "jobs": 1}
@@ -97,13 +91,6 @@ def test_every_metric_has_its_winners(run):
     found = {(each["metric"], *each["where"].values()): each["winners"] for each in run.winners}
     keys = [("latency", "execute"), ("latency", "hot_key"), ("throughput", "best"), ("failover",)]
     assert [found[key] for key in keys] == [["epaxos"], ["multi-paxos", "raft"], [], ["epaxos"]]
-
-
-def test_an_endless_outage_is_valid_json():
-    trials = pd.DataFrame({"protocol": [*"aaabbb"], "seed": [1, 2, 3] * 2, "ms": [np.float64(5)] * 3 + [math.inf] * 3})
-    row = times_row(trials, Manifest(protocols=["a", "b"]), "ms", condition="", label="")
-    [data] = json.loads(json.dumps(verdicts_as_data(Topic(metric="failover", rows=(row,))), allow_nan=False))
-    assert (data["winners"], data["values"]["median"]) == (["a"], {"a": 5, "b": "unbounded"})
 
 
 def test_a_protocol_without_batching_has_no_best_search():

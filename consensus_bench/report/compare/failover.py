@@ -56,7 +56,7 @@ from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.samples import MILESTONES, with_milestones
-from consensus_bench.report.topics.downtime_notes import family_notes, medians_of, open_questions, setting_notes
+from consensus_bench.report.topics.downtime_notes import family_notes, medians_of, setting_notes, with_open_question
 from consensus_bench.report.topics.fault_details import mean_of_trials
 from consensus_bench.report.topics.fault_trials import by_protocol
 from consensus_bench.report.topics.outage_times import (
@@ -112,7 +112,7 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
         rows=(first, *(replace(row, is_quoted=True) for column, row in others if _is_shown(run, column, row))),
         data={"outcomes": outcomes(trials, run.recorded, _time(run))},
     )
-    return replace(topic, notes=tuple(_notes(run, topic)))
+    return with_open_question(replace(topic, notes=tuple(_notes(run, topic))), tail_flag="")
 
 
 def _time(run: ComparisonFolder) -> str:
@@ -183,7 +183,6 @@ def _notes(run: ComparisonFolder, topic: Topic) -> Iterator[str]:
     medians = medians_of(topic.rows[0])
     yield from family_notes(manifest)
     yield from setting_notes(manifest, medians)
-    yield from open_questions(topic, tail_flag="")
     if shows_crashed_site(run) and manifest.crash:
         if has_surviving_sites(run):
             yield condition(users_at("the crashed site", manifest.crashed_share))

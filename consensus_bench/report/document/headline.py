@@ -165,7 +165,7 @@ def _unranked(rows: Sequence[Row]) -> Iterator[str]:
 
 def _quoted(topic: Topic) -> Iterator[str]:
     rows = (each for row in topic.rows for each in (row, *row.details) if isinstance(each, Row))
-    return (_sentence(_quote(_Quantity(row, 0))) for row in rows if row.is_quoted)
+    return (_sentence(_quote([*_ranked([row]), _Quantity(row, 0)][0])) for row in rows if row.is_quoted)
 
 
 def _changes(topic: Topic, found: Verdict) -> Iterator[str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterator, Sequence
-from itertools import combinations
 from typing import Final
 
 import msgspec
@@ -12,7 +11,7 @@ import msgspec
 from consensus_bench.contract.text import joined
 from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.experiments.metrics.outage_causes import usual_cause
-from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95
+from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95, unequal_tails
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import Note, as_notes, condition, open_question
@@ -34,7 +33,8 @@ from consensus_bench.report.topics.fault_trials import FaultTrials, by_protocol
 from consensus_bench.report.topics.real_code import failover_caveats, imdea_caveats, leader_disk_caveats
 from consensus_bench.simulation.faults.kinds import AdminCommand
 
-_NEARLY: Final = 0.9
+NEARLY: Final = 0.9
+"""An outage that is shorter than this share of the client timeout was not ended by it."""
 
 
 def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
@@ -42,10 +42,11 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
     manifest = trials.manifest
     medians = medians_of(topic.rows[0])
     stalls_ms = {name: own["key_stall_ms"].max() for name, own in by_protocol(trials.whole, manifest).items()}
-    if trials.whole["leader_changes"].gt(0).any():
+    if not trials.sites:
+        yield condition("No client survives.")
+    if trials.whole["leader_changes"].gt(0).any() and medians.keys() & {*manifest.leaderless}:
         yield from family_notes(manifest)
     yield from setting_notes(manifest, {name: ms for name, ms in medians.items() if stalls_ms.get(name) == 0})
-    yield from open_questions(topic)
     yield from _waits(trials)
     if trials.whole["end_state"].eq("unsettled").any():
         yield condition("Some trials ended before the latency had settled.", "raise --duration or --settle.")
@@ -87,24 +88,37 @@ def setting_notes(manifest: Manifest, medians_ms: dict[str, float]) -> Iterator[
         yield f"{_names(fewer)} {'tolerates' if len(fewer) == 1 else 'tolerate'} fewer failures than the rest."
 
 
-def open_questions(topic: Topic, tail_flag: str = f"--runs {TRIALS_FOR_P95}") -> Iterator[Note]:
-    """Name the protocols whose trials were too few for their medians or, in a tie, for their tails."""
-    first = topic.rows[0]
+def with_open_question(topic: Topic, tail_flag: str = f"--runs {TRIALS_FOR_P95}") -> Topic:
+    """Add a note on the protocols whose trials were too few for their medians or, in a tie, for their tails."""
+    undecided, names = _undecided(topic)
+    if not undecided:
+        return topic
+    question = f"{'rank' if undecided == 'order' else 'compare the tails of'} {_names(names)}"
+    note = open_question("trials", question, tail_flag if undecided == "tail" else "")
+    return msgspec.structs.replace(topic, notes=(note, *topic.notes), data={**topic.data, "undecided": undecided})
+
+
+def _undecided(topic: Topic) -> tuple[str, list[str]]:
+    """More trials settle no median between two outcomes, and show no tail where every trial takes equally long."""
+    cells = {name: cell for name, cell in topic.rows[0].cells.items() if name not in topic.data["outcomes"]}
+    times = {name: [*cell[0].by_seed.values()] or [0] for name, cell in cells.items()}
     duels = verdict(topic.deciding_rows).duels
-    pairs = [*combinations([name for name in first.cells if name not in topic.data.get("outcomes", ())], 2)]
 
-    def those_in(kind: str, among: Collection[str]) -> list[str]:
-        found = {name for pair in pairs if duels[pair].kind == kind and {*pair} <= {*among} for name in pair}
-        return [name for name in first.cells if name in found]
+    def those_in(kind: str, among: Sequence[str]) -> list[str]:
+        return [name for name in among if any(duels[name, rival].kind == kind for rival in among if rival != name)]
 
-    times = {name: [*cell[0].by_seed.values()] or [0] for name, cell in first.cells.items()}
+    if unclear := those_in("uncertain", [*times]):
+        return "order", unclear
     varying = [
-        name for name, own in times.items() if min(own) > 0 and math.inf > max(own) > min(own) + MIN_EXTRA_GAP_MS
+        name for name, own in times.items() if MIN_EXTRA_GAP_MS < min(own) + MIN_EXTRA_GAP_MS < max(own) < math.inf
     ]
-    if unclear := those_in("uncertain", first.cells):
-        yield open_question("trials", f"rank {_names(unclear)}")
-    elif (tied := those_in("tie", varying)) and min(len(times[name]) for name in tied) < TRIALS_FOR_P95:
-        yield open_question("trials", f"compare the tails of {_names(tied)}", tail_flag)
+    tied = those_in("tie", varying)
+    tails = [*unequal_tails({name: times[name] for name in tied})]
+    if not tied or any(tail.is_significant for tail in tails):
+        return "", []
+    if min(len(times[name]) for name in tied) < TRIALS_FOR_P95:
+        return "tail", tied
+    return "long outages" if tails else "", tied
 
 
 def _waits(trials: FaultTrials) -> Iterator[Note]:
@@ -117,7 +131,7 @@ def _waits(trials: FaultTrials) -> Iterator[Note]:
 
     whole = trials.whole if isinstance(trials.fault, AdminCommand) else trials.worst
     is_lost = whole["retried"].gt(0) & whole["longest_wait_ms"].between(timeout_ms, math.inf, "left")
-    shares = (is_lost & (whole["downtime_ms"] < _NEARLY * timeout_ms)).groupby(whole["protocol"]).mean()
+    shares = (is_lost & (whole["downtime_ms"] < NEARLY * timeout_ms)).groupby(whole["protocol"]).mean()
     least = 0 if isinstance(trials.fault, AdminCommand) else 0.5
     if names := [name for name in own if shares.get(name, 0) > least]:
         yield condition(f"Lost requests{_under(names, own)} wait for the client timeout of {timeout_ms / 1000:g} s.")
@@ -128,7 +142,7 @@ def _waits(trials: FaultTrials) -> Iterator[Note]:
         if names := [name for name in own if name in usually_timed_out(worst, trials.column, timeout_ms)]:
             shortest_ms = min(median_trial(worst.loc[worst["protocol"] == name, trials.column]) for name in names)
             effect = f"wait for the client timeout of {timeout_ms / 1000:g} s"
-            if has_measured_causes(worst) and shortest_ms < _NEARLY * timeout_ms:  # as when the replica restarts
+            if has_measured_causes(worst) and shortest_ms < NEARLY * timeout_ms:  # as when the replica restarts
                 effect = "recover sooner with a shorter client timeout"
             yield condition(f"Clients of the faulty replica{_under(names, own)} {effect}.")
 

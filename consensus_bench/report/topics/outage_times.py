@@ -14,7 +14,7 @@ from consensus_bench.experiments.metrics.outcomes import two_outcomes
 from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95, unequal_tails
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.downtime_phases import PARTS, UNDIVIDED, parts_at
-from consensus_bench.report.common.outcomes.impact import downtime, median_trial
+from consensus_bench.report.common.outcomes.impact import downtime
 from consensus_bench.report.estimates import NOT_MEASURED, exact, of_trials
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.model import Estimate, Measure, Row
@@ -101,15 +101,15 @@ def doubted(row: Row, protocol: str, why: str, *, low: float = math.inf, high: f
     return replace(row, cells={**row.cells, protocol: (first.doubted(why, low=low, high=high), *rest)})
 
 
-def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, label: str, phrase: str = "") -> Row:
-    """Count the trials that ``is_counted`` marks, as in "8 of 75". With a ``phrase``, the headline quotes it."""
+def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, label: str, which: str = "") -> Row:
+    """Count the trials that ``is_counted`` marks, as in "8 of 75". The headline quotes it if ``which`` names them."""
     cells = {
         name: (exact(own["is_counted"].sum()), exact(len(own)))
         for name, own in by_protocol(trials.assign(is_counted=is_counted), manifest).items()
     }
-    measures = (replace(COUNT, key=f"{key}_trials", noun="number of trials"), replace(COUNT, key=f"{key}_of_trials"))
-    row = Row(condition="", label=label, phrase=phrase, measures=measures, cells=cells, between=" of ")
-    return replace(row, is_quoted=bool(phrase))
+    counted = replace(COUNT, key=f"{key}_trials", noun=f"count of trials {which}")
+    measures = (counted, replace(COUNT, key=f"{key}_of_trials"))
+    return Row(condition="", label=label, measures=measures, cells=cells, between=" of ", is_quoted=bool(which))
 
 
 def has_any(row: Row) -> bool:
@@ -123,8 +123,8 @@ def explained(row: Row, trials: Frame, manifest: Manifest, column: str) -> Row:
     has_outage = count_row(trials, times > 0, manifest, "outage", "trials with an outage", "with an outage")
     at_times = [name for name, (some, of) in has_outage.cells.items() if _RARELY <= some.value / of.value <= _USUALLY]
     for name in at_times:
-        usual_ms = median_trial(times[(times > 0) & (trials["protocol"] == name)])
-        row = doubted(row, name, "only some trials have an outage", low=0, high=usual_ms)
+        mean_ms = times[trials["protocol"] == name].mean()
+        row = doubted(row, name, "only some trials have an outage", low=0, high=mean_ms)
 
     details = [*_parts(trials, manifest)] if column == "downtime_ms" else []
     details += [has_outage] if at_times else []
@@ -140,9 +140,9 @@ def _long_outages(row: Row, trials: Frame, manifest: Manifest, column: str) -> I
     if tails:
         tail = min(tails, key=lambda each: each.long_ms)
         limit = f"over {downtime(tail.long_ms)} s"
-        phrase = f"with an outage of {limit}" if tail.slow in verdict([row]).front else ""
+        which = f"with an outage of {limit}" if tail.slow in verdict([row]).front else ""
         own = trials[trials["protocol"].isin([name for each in tails for name in (each.slow, each.quick)])]
-        yield count_row(own, own[column] > tail.long_ms, manifest, "long_outage", f"trials {limit}", phrase)
+        yield count_row(own, own[column] > tail.long_ms, manifest, "long_outage", f"trials {limit}", which)
 
 
 def phase_rows(trials: Frame, manifest: Manifest, column: str) -> list[Row]:

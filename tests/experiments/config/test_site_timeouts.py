@@ -3,7 +3,6 @@
 import shlex
 
 import pytest
-from consensus_bench.report.failover.conclusions import fault_table
 
 from consensus_bench.contract import Cluster, ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
@@ -15,7 +14,9 @@ from consensus_bench.experiments.config.scenario import load_scenario, make_scen
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.experiments.runs.probes import longer_timers
 from consensus_bench.protocols.raft.etcd import EtcdOptions, RaftEtcd
+from consensus_bench.report.document.table import cell
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.failover.summary import fault_topic
 
 SITES = ["us-east-1a", "us-east-1b", "us-west-2"]
 USUAL, LONG = (1000, 2000), (2500, 5000)
@@ -120,7 +121,11 @@ def test_failover_counts_the_new_leaders_by_site(tmp_path):
     data["options"]["near"] |= {"pre_vote": False, "check_quorum": False}
     run_failover(prepare_failover(data | {"seeds": 2, "duration": 14, "jobs": 1, "out": str(tmp_path)}))
     run = FailoverResults(tmp_path)
-    counts = [row[1:] for row in fault_table(run, "crash-leader").rows if row[0].startswith("New leader in")]
-    assert counts == [["0 of 2", "0 of 2"], ["2 of 2", "0 of 2"], ["0 of 2", "2 of 2"]]
+    counts = [
+        [cell(row, "far"), cell(row, "near")]
+        for row in fault_topic(run, "crash-leader").rows
+        if row.condition == "new_leader"
+    ]
+    assert counts == [["2 of 2", "0 of 2"], ["0 of 2", "2 of 2"]]
     far = run.failover[run.failover["protocol"] == "far"]
     assert far["elect_ms"].min() > 2900  # the distant member withholds its vote

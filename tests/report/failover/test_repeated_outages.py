@@ -8,11 +8,9 @@ import pandas as pd
 import pytest
 
 import consensus_bench
-from consensus_bench.report.answers.repeats import decide_share, ranks_by_share, share_clauses
 from consensus_bench.report.common.outcomes.impact import whole_trials
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.winners.downtime import decide_downtime
 
 DEAF = "partition:replicas>Oregon"
 CLUSTER = {
@@ -26,23 +24,6 @@ def trials(protocol, outages, total_ms, end_state, site="ALL", lost_replica=0):
     times = {"total_downtime_ms": [total_ms + 10 * seed for seed in range(6)], "down_share": total_ms / 20_000}
     rows = {"protocol": protocol, "seed": range(6), "site": site, "lost_replica": lost_replica, "outages": outages}
     return pd.DataFrame(rows | times | {"end_state": end_state})
-
-
-def test_one_long_outage_beats_many_short_ones_that_take_longer_together():
-    rows = pd.concat([trials("raft", 8, 8000, "unstable"), trials("multi-paxos", 1, 3000, "recovered")])
-    by_longest = decide_downtime({"raft": [1000] * 6, "multi-paxos": [3000] * 6}, spread_ms=1000)
-    assert by_longest.winners == ("raft",) and ranks_by_share(rows)
-
-    decision = decide_share(rows, by_longest, 1000)
-    assert (decision.winners, decision.values["down_share"]) == (("multi-paxos",), {"raft": 0.4, "multi-paxos": 0.15})
-    assert share_clauses(decision, rows) == [
-        "Multi-Paxos goes down once in 20 s, for 15 % of the time",
-        "Raft goes down 8 times in 20 s, for 40 % of the time",
-    ]
-
-
-def test_a_minority_of_unstable_trials_leaves_the_ranking_to_the_downtime():
-    assert not ranks_by_share(trials("raft", 1, 3000, ["unstable"] * 2 + ["recovered"] * 4))
 
 
 def test_all_sites_count_if_the_fault_spares_none_under_some_protocol():

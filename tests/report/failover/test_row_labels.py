@@ -4,14 +4,12 @@ from math import isnan, nan
 
 import pandas as pd
 import pytest
-from consensus_bench.report.failover.conclusions import block_of, compared_trials, fault_answer, fault_table
-from consensus_bench.report.failover.tables import impact_tables
+from fault_rows import details, scores_of
 
 import consensus_bench
-from consensus_bench.report.common.outcomes.impact import LOST_CLIENTS, NEAREST, beside_worst_site, overview_rows
-from consensus_bench.report.common.setup.roles import new_leader_tables
-from consensus_bench.report.failover.charts import trial_groups
+from consensus_bench.report.common.outcomes.impact import LOST_CLIENTS, NEAREST, beside_worst_site
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.failover.summary import detail_topics, fault_topic
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 
@@ -20,13 +18,15 @@ VIRGINIA, OHIO, OREGON = SHARES
 DURATION_S = 10
 BROKEN_LINK = f"partition:{VIRGINIA}|{OREGON}@2"
 GROUPS = {
-    "crash:leader@2": {"surviving sites": [OHIO, OREGON], "fault's site": [VIRGINIA], "all sites": [*SHARES]},
-    f"crash-site:{VIRGINIA}@2": {"surviving sites": [OHIO, OREGON]},
-    BROKEN_LINK: {"worst-hit site": [OREGON], "other sites": [VIRGINIA, OHIO], "all sites": [*SHARES]},
+    "crash:leader@2": {"": [OHIO, OREGON], "fault_site_": [VIRGINIA], "mean_": [*SHARES]},
+    f"crash-site:{VIRGINIA}@2": {"": [OHIO, OREGON]},
+    BROKEN_LINK: {"": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES]},
     f"slow-link:{OREGON}@2,delay=0.6s": {
-        "worst-hit site": [OREGON], "other sites": [VIRGINIA, OHIO], "fault's site": [OREGON],
+        "": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES], "fault_site_": [OREGON],
+        "other_sites_": [VIRGINIA, OHIO],
     },
 }  # fmt: skip
+"""The sites that count in the columns of ``scores`` with each prefix."""
 
 
 def trial(fault, folder, protocol):
@@ -64,31 +64,19 @@ def recomputed(key, rows):
 def test_each_row_counts_the_sites_of_its_label(spec, tmp_path):
     result = trial(spec, tmp_path, "raft-etcd")
     operations = result.latencies(weighted=True).astype({"site": str}).sort_values("since_fault_s")
-    run = FailoverResults(result.folder)
-    [fault] = run.faults
-    rows = [row for row in overview_rows(compared_trials(run, fault), run.surviving_sites(fault), SHARES) if row[1]]
-    assert fault_table(run, fault).rows == [[label, text(values["raft-etcd"])] for _, label, values, text in rows]
-
-    sums = ("outages_p50", "total_downtime_p50_ms", "down_share_p50")  # see test_repeated_outages.py
-    rows = [row for row in rows if row[0] not in sums]
-    groups = []
-    for key, label, values, _ in rows[:-2]:  # the last two count leaders and trials
-        named = [group for group in GROUPS[spec] if group in label]
-        assert named or label.startswith(" "), label
-        groups += named
-        own = operations[operations["site"].isin(GROUPS[spec][groups[-1]])]
-        assert values["raft-etcd"] == pytest.approx(recomputed(key, own), rel=0.01), label
-    assert {*groups} == {*GROUPS[spec]}
+    scores = result.scores.iloc[0].dropna().filter(regex="(?<!total_)downtime_p50|longest_wait|delayed_ops|mean_")
+    prefixes = {key: max(filter(key.startswith, GROUPS[spec]), key=len) for key in scores.index}
+    for key, prefix in prefixes.items():
+        own = operations[operations["site"].isin(GROUPS[spec][prefix])]
+        assert scores[key] == pytest.approx(recomputed(key, own), rel=0.01), key
+    assert {*prefixes.values()} == {*GROUPS[spec]}
 
 
 @pytest.mark.slow
 def test_a_broken_link_gets_only_measured_causes(tmp_path):
     run = FailoverResults(trial(BROKEN_LINK, tmp_path, "raft").folder)
-    answer = fault_answer(run, run.faults[0])
     saved_ms = run.failover.set_index("site").loc[OREGON, "retry_wait_ms"]
-    assert f"{saved_ms / 1000:.1f} s of it" in answer.text
-    assert answer.causes == ()
-    assert [group.heading for group in trial_groups(run, run.faults[0])][1:] == ["At the other sites"]
+    assert details(fault_topic(run, run.faults[0]).rows[0]) == {"timeout_ms": {"raft": pytest.approx(saved_ms)}}
 
     [panel] = failover_scene(StoredTrials(run.folder, None), "raft", None).panels
     assert panel.summary.startswith("No response in Oregon") and ". " not in panel.summary
@@ -100,6 +88,10 @@ def three_sites(**columns):
     return pd.DataFrame({"site": [*"abc"], "delayed_share": [1, 0.5, 0], **whole, **times, **columns})
 
 
+def scores_in(trials, shares):
+    return {key: own["p"] for key, own in scores_of(trials, manifest={"shares": shares}).items() if own}
+
+
 @pytest.mark.parametrize(("nearest", "others"), [("xyz", [["b", "c"]]), ("xxz", [["c"]]), ("xxx", [])])
 def test_the_other_sites_use_another_replica(nearest, others):
     groups = beside_worst_site(three_sites(**{NEAREST: [*nearest]}), [*"abc"])
@@ -108,8 +100,7 @@ def test_the_other_sites_use_another_replica(nearest, others):
 
 @pytest.mark.parametrize(("columns", "share"), [({}, 1), ({"crashed": False}, 0.15)])
 def test_the_delayed_share_follows_its_label_and_the_released_one_stays(columns, share):
-    rows = overview_rows(three_sites(**columns), [*"abc"], {"c": 8})
-    scores = {key: values["p"] for key, _, values, _ in rows}
+    scores = scores_in(three_sites(**columns), {"c": 8})
     assert (scores["delayed_ops_share"], scores["delayed_share"]) == (share, 0.5)
 
 
@@ -118,7 +109,7 @@ def test_the_mean_afterwards_does_not_skip_the_site_that_each_trial_hits():
     trials = pd.concat(
         [three_sites(seed=seed, after_ms=ms, after_ops=ms) for seed, ms in afterwards], ignore_index=True
     )
-    scores = {key: values["p"] for key, _, values, _ in overview_rows(trials, [*"abc"], None)}
+    scores = scores_in(trials, {})
     assert scores["mean_before_ms"] == 1 and isnan(scores["mean_after_ms"])
 
 
@@ -127,7 +118,7 @@ def test_each_trial_counts_the_clients_that_survive_it():
     second = three_sites(seed=2, crashed=[False, True, False], after_ms=[10, nan, 50])
     trials = pd.concat([first, second], ignore_index=True)
     trials[LOST_CLIENTS] = trials["crashed"]
-    scores = {key: values["p"] for key, _, values, _ in overview_rows(trials, [*"abc"], {"c": 2})}
+    scores = scores_in(trials, {"c": 2})
     assert scores["mean_after_ms"] == pytest.approx((20 + 2 * 30 + 10 + 2 * 50) / 6)
     assert "fault_site_downtime_p50_ms" not in scores
 
@@ -148,12 +139,12 @@ def test_a_site_crash_has_one_answer_however_it_is_written(tmp_path):
     assert result.downtimes()["fault_site_ms"].isna().all()
 
     run = FailoverResults(result.folder)
-    assert len(block_of(run).table.rows) == len(faults)
     for fault in run.faults:
-        assert len(trial_groups(run, fault)) == 1
-        assert [row[0] for row in impact_tables(run, fault)[0].rows] == ["Ohio", "Oregon"]
-        [leaders] = new_leader_tables(run.recorded, run.trials_of(fault))
-        assert not {"n/a", "no response"} & {*leaders.rows[0]}
+        assert [row.label for row in fault_topic(run, fault).by_site] == ["Ohio", "Oregon"]
+        [leader] = detail_topics(run, fault)["New leaders"].rows
+        assert leader.details[0].cells["raft"][1].value == pytest.approx(
+            result.scores.loc[fault, "mean_after_ms"].item()
+        )
 
 
 @pytest.mark.slow
@@ -168,4 +159,4 @@ def test_a_site_crash_has_one_answer_however_it_is_written(tmp_path):
 def test_whose_clients_survive(fault, background, surviving, tmp_path):
     run = FailoverResults(site_crashes([fault], tmp_path, background=background).folder)
     assert run.surviving_sites(run.faults[0]) == surviving
-    assert ("No client survives" in block_of(run).verdicts[0]) == (not surviving)
+    assert ("No client survives." in fault_topic(run, run.faults[0]).notes) == (not surviving)

@@ -1,0 +1,227 @@
+"""The rows on a fault have known values, and a doubt only widens a range."""
+
+from math import inf, nan
+
+import pytest
+from fault_rows import cells, crashes, details, doubts, scores_of, topic_of, trials_of, verdict_of
+
+from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.report.common.notes import notes_among
+from consensus_bench.report.topics.downtime_notes import setting_notes
+from consensus_bench.report.topics.fault_details import new_leader_rows
+
+ELECTION = {"detect_ms": 1200, "last_leader_ms": 1500, "elect_ms": 1600, "election_rounds": 1}
+MEASURED = {"no_quorum_ms": 0, "until_healed": 0, "retried": 1}
+SLOW_LINK = "slow-link:leader"
+
+
+def winners(*frames, **keys):
+    return verdict_of(topic_of(*frames, **keys))["winners"]
+
+
+def spread_over(count, low_ms, high_ms):
+    return [low_ms + (high_ms - low_ms) * number / count for number in range(count)]
+
+
+def test_each_trial_counts_with_its_worst_surviving_site():
+    sites = {"a": [1000, 4000, 1000], "b": [2000, 1000, 3000], "c": [9000] * 3}
+    frames = [crashes("raft", ms, crashed=site == "c").replace({"site": {"a": site}}) for site, ms in sites.items()]
+    scores = scores_of(*(each.query("site != 'ALL'") for each in frames), frames[0].query("site == 'ALL'"))
+    found = [scores[f"{name}_ms"]["raft"] for name in ("downtime_p50", "downtime_max", "fault_site_downtime_p50")]
+    assert (found, scores["trials"]) == ([3000, 4000, 9000], {"raft": 3})
+
+
+def test_each_protocol_with_enough_trials_has_a_p95():
+    scores = scores_of(crashes("a", [*range(100, 6100, 100)]), crashes("b", [*range(100, 6000, 100)]))
+    assert scores["downtime_p95_ms"] == pytest.approx({"a": 5700, "b": nan}, nan_ok=True)
+
+
+@pytest.mark.parametrize(("slow", "cell"), [(6, "~6.0 / 6.0"), (20, "6.0 / 6.0")])
+def test_a_median_is_marked_if_its_interval_spans_both_outcomes(slow, cell):
+    assert cells(topic_of(crashes("raft", [900, 1200, 1400, 1500, 1900] + [6000] * slow)))["surviving sites"] == [cell]
+
+
+@pytest.mark.parametrize("slow", [4, 6])
+def test_two_outcomes_are_counted_whichever_has_the_median(slow):
+    found = verdict_of(topic_of(crashes("raft", [900, 1200, 1400, 1500, 1900] + [6000] * slow)))
+    assert [tuple(each.values()) for each in found["outcomes"]["raft"]] == [(5, 900, 1900), (slow, 6000, 6000)]
+    assert f"{slow} of {5 + slow}" in found["text"]
+
+
+@pytest.mark.parametrize(("lost_ms", "parts"), [(0, [1200, 300, 100, 200]), (500, [500, 700, 300, 100, 200])])
+def test_the_parts_add_up_to_the_median(lost_ms, parts):
+    [row, *_] = topic_of(crashes("raft", [1800] * 3, **ELECTION, no_quorum_ms=lost_ms)).rows
+    assert [each["raft"] for each in details(row).values()] == pytest.approx(parts)
+
+
+def test_a_late_campaign_is_not_blamed_on_the_detection():
+    late = crashes("raft", [1800] * 3, **ELECTION, election_start_ms=1400)
+    topic = topic_of(crashes("multi-paxos", [1800] * 3, **ELECTION, election_start_ms=1200), late)
+    assert cells(topic)["until election starts"] == ["1.2", "1.4"]
+    assert "detect" not in str(verdict_of(topic))
+
+
+def test_second_elections_and_long_outages_are_counted():
+    raft = crashes("raft", [1800] * 65 + [3400] * 10, **ELECTION | {"election_rounds": [1] * 67 + [2] * 8})
+    topic = topic_of(crashes("multi-paxos", [1800] * 75, **ELECTION), raft)
+    found = details(topic.rows[0])
+    assert found["second_election_trials"] == {"multi-paxos": 0, "raft": 8}
+    assert found["long_outage_trials"] == {"multi-paxos": 0, "raft": 10}
+    assert "10 of 75" in verdict_of(topic)["text"]
+
+
+@pytest.mark.parametrize("stalls_ms", [[2200] * 10, [2200] * 9 + [0], [2200] + [0] * 9])
+def test_the_headline_counts_a_key_that_stops_however_often_it_does(stalls_ms):
+    text = verdict_of(topic_of(crashes("raft", [2000] * 10), crashes("epaxos", [0] * 10, key_stall_ms=stalls_ms)))[
+        "text"
+    ]
+    assert "2.2 s" in text and f"{stalls_ms.count(2200)} of 10" in text
+
+
+@pytest.mark.parametrize(("outages", "high_ms"), [(9, 0), (10, 190), (30, 570), (76, 1900)])
+def test_the_range_of_an_untypical_median_reaches_the_mean(outages, high_ms):
+    topic = topic_of(crashes("epaxos", [1900] * outages + [0] * (100 - outages)))
+    assert topic.rows[0].cells["epaxos"][0].high == pytest.approx(high_ms)
+    assert (f"{outages} of 100" in verdict_of(topic)["text"]) == (10 <= outages <= 75)
+
+
+@pytest.mark.parametrize(("rival_ms", "expected"), [(500, ["other"]), (3500, []), (9000, ["raft"])])
+def test_a_client_timeout_lowers_the_range_by_its_measured_part(rival_ms, expected):
+    topic = topic_of(crashes("raft", [6000] * 6, **MEASURED, retry_wait_ms=4200), crashes("other", [rival_ms] * 6))
+    assert topic.rows[0].cells["raft"][0].low == 1800
+    assert (details(topic.rows[0])["timeout_ms"], verdict_of(topic)["winners"]) == ({"raft": 4200}, expected)
+
+
+@pytest.mark.parametrize(
+    ("downtimes_ms", "saved_ms", "retried", "count"),
+    [
+        ([1700, 1700, 1700, 6000, 6000], [0, 0, 0, 4300, 4300], 1, 2),
+        ([1700, 1700, 1700, 5000, 6000], [0, 0, 600, 3300, 4300], [1, 1, 1, 0, 1], 1),
+        ([700, 700, 700, 920, 920], [0, 0, 0, 190, 190], 1, 0),
+        ([1700, 1700, 3400], 0, 1, 0),
+    ],
+)
+def test_long_trials_that_a_retry_ended_are_counted(downtimes_ms, saved_ms, retried, count):
+    [row, *_] = topic_of(crashes("raft", downtimes_ms, **MEASURED | {"retried": retried}, retry_wait_ms=saved_ms)).rows
+    assert details(row).get("timed_out_trials", {"raft": 0}) == {"raft": count}
+
+
+@pytest.mark.parametrize(
+    ("columns", "keys", "can_lose"),
+    [
+        ({"end_state": ["backlogged"] + ["recovered"] * 5, "served_ops": 30, "offered_ops": 36}, {}, True),
+        ({"end_state": "unstable"}, {}, True),
+        ({"overloaded": 1}, {}, False),
+        ({}, {"missed": ["raft"]}, False),
+    ],
+)
+def test_a_doubted_protocol_cannot_win(columns, keys, can_lose):
+    doubted = crashes("raft", [2000] * 6, **columns)
+    assert [*doubts(topic_of(doubted, crashes("other", [5000] * 6), **keys))] == ["raft"]
+    assert winners(doubted, crashes("other", [5000] * 6), **keys) == []
+    assert winners(doubted, crashes("other", [0] * 6), **keys) == ["other"] * can_lose
+
+
+@pytest.mark.parametrize(
+    ("fault", "state", "downtime_ms", "kind"),
+    [
+        ("crash-leader", "recovered", 0, "win"),
+        ("crash-leader", "slower", 0, "trade-off"),
+        (SLOW_LINK, "recovered", 0, "trade-off"),
+        (f"{SLOW_LINK}@2+1", "recovered", 0, "win"),
+        (SLOW_LINK, "slower", 5000, "win"),
+    ],
+)
+def test_the_latency_also_decides_if_the_fault_lasts_or_a_protocol_stays_slow(fault, state, downtime_ms, kind):
+    slow = crashes("mencius", [downtime_ms] * 6, after_ms=900.0, end_state=state)
+    assert verdict_of(topic_of(crashes("raft", [2000] * 6), slow, fault=fault))["kind"] == kind
+
+
+def test_a_slow_third_protocol_does_not_let_the_latency_decide_between_two_that_recover():
+    pair = [crashes("a", [1000] * 6, after_ms=200.0), crashes("b", [3000] * 6)]
+    assert winners(*pair) == winners(*pair, crashes("c", [3000] * 6, after_ms=900.0, end_state="slower")) == ["a"]
+
+
+def test_a_protocol_that_never_recovers_loses_although_it_has_no_latency():
+    down = crashes("raft", [inf] * 3, after_ms=nan, end_state="down")
+    found = verdict_of(topic_of(down, crashes("epaxos", [0] * 3), fault=SLOW_LINK))
+    assert (found["winners"], found["values"]["median"]) == (["epaxos"], {"raft": "unbounded", "epaxos": 0})
+
+
+def test_trials_without_a_recovery_are_counted_if_the_median_hides_them():
+    assert "1 of 5" in verdict_of(topic_of(crashes("raft", [1800] * 4 + [inf])))["text"]
+
+
+def test_a_protocol_on_which_the_fault_had_no_effect_is_ranked_but_has_no_score():
+    assert winners(crashes("raft", [2000] * 6), unaffected=["epaxos"]) == ["epaxos"]
+    assert scores_of(crashes("raft", [2000] * 6), unaffected=["epaxos"])["downtime_p50_ms"] == {"raft": 2000}
+
+
+@pytest.mark.parametrize(("unstable", "expected"), [(6, ["multi-paxos"]), (3, ["multi-paxos"]), (2, ["raft"])])
+def test_the_share_of_time_down_decides_if_half_of_the_trials_are_unstable(unstable, expected):
+    states = ["unstable"] * unstable + ["recovered"] * (6 - unstable)
+    many = crashes("raft", [1000] * 6, outages=8, total_downtime_ms=8000, down_share=0.4, end_state=states)
+    topic = topic_of(many, crashes("multi-paxos", [3000] * 6, outages=1, total_downtime_ms=3000, down_share=0.15))
+    assert verdict_of(topic)["winners"] == expected
+    assert (cells(topic)["share of time down"], cells(topic)["outages per trial"]) == (["40 %", "15 %"], ["8", "1"])
+
+
+@pytest.mark.parametrize(("waits_ms", "is_printed"), [(1810, False), (2000, True)])
+def test_the_longest_wait_is_printed_if_it_differs_but_always_has_a_score(waits_ms, is_printed):
+    rows = crashes("raft", [1800] * 2, longest_wait_ms=waits_ms)
+    assert ("longest wait" in cells(topic_of(rows))) == is_printed
+    assert scores_of(rows)["longest_wait_p50_ms"] == {"raft": waits_ms}
+
+
+@pytest.mark.parametrize(("changes", "is_printed"), [([1, 1], False), ([0, 0], True), ([0, 2], True)])
+def test_elections_are_printed_unless_every_trial_has_one(changes, is_printed):
+    assert ("elections per trial" in cells(topic_of(crashes("raft", [1800] * 2, leader_changes=changes)))) == is_printed
+
+
+def test_with_groups_the_longest_wait_decides():
+    groups = crashes("groups", [nan] * 6, unavailable_ms=nan, longest_wait_ms=1000)
+    assert winners(crashes("raft", [500] * 6, longest_wait_ms=3000), groups) == ["groups"]
+
+
+@pytest.mark.parametrize(
+    ("downtime_ms", "waits_ms", "retried", "count"),
+    [(1200, [6000, 6000, 1300], 1, 1), (1200, [6000, 1300, 1300], 1, 0), (1200, 6000, 0, 0), (3000, 3000, 1, 0)],
+)
+def test_retries_explain_only_a_usual_wait_beyond_the_downtime(downtime_ms, waits_ms, retried, count):
+    rows = crashes("raft", [downtime_ms] * 3, longest_wait_ms=waits_ms, retried=retried, no_quorum_ms=0)
+    assert len(notes_among(topic_of(rows).notes)) == count
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "expected"),
+    [
+        (spread_over(47, 1000, 1400), spread_over(30, 1000, 1400), ["use --runs 60."]),
+        (spread_over(60, 1000, 1400), spread_over(60, 1000, 1400), []),
+        ([*spread_over(97, 1000, 1400), 3000, 3000, 3000], spread_over(100, 1000, 1400), ["raise --runs."]),
+        ([*spread_over(90, 1000, 1400), *[3000] * 10], spread_over(100, 1000, 1400), []),  # a row counts that tail
+        (spread_over(10, 5000, 5050), spread_over(10, 5000, 5050), []),  # a partition's length sets every trial
+        (spread_over(10, 1000, 1400), spread_over(10, 3000, 3400), []),
+        (spread_over(4, 1000, 2000), spread_over(4, 1300, 2300), ["raise --runs."]),
+    ],
+)
+def test_too_few_trials_have_a_note_that_names_only_the_protocols_concerned(ours, theirs, expected):
+    notes = notes_among(topic_of(crashes("A", ours), crashes("B", theirs), crashes("C", [0] * 10)).notes)
+    assert [note.advice for note in notes] == expected
+    assert all(note.kind == "condition" and "A and B" in note and "C" not in note for note in notes)
+
+
+def test_thrifty_quorums_are_named_only_for_a_downtime_without_a_leader():
+    options = {"epaxos-imdea": {"thrifty": True}, "epaxos": {}, "raft": {"thrifty": True}}
+    data = {"protocols": [*options], "options": options, "leaderless": ["epaxos", "epaxos-imdea"]}
+    [note] = setting_notes(Manifest.of(data), dict.fromkeys(options, 1900))
+    assert "IMDEA" in note and "Raft" not in note
+    assert [*setting_notes(Manifest.of(data), dict.fromkeys(options, 0))] == []
+
+
+def test_the_latency_is_listed_by_the_last_leader():
+    rows = crashes("raft", [1800] * 4, new_leader=["y", "x", "x", None], after_ms=[90, 40, 50, 30])
+    found = new_leader_rows(trials_of(rows, manifest={"sites": [*"axy"]}), with_latency=True)
+    listed = [
+        (row.site, *(each.value for each in row.cells["raft"]), row.details[0].cells["raft"][1].value) for row in found
+    ]
+    assert listed == [("x", 2, 4, 45), ("y", 1, 4, 90)]
