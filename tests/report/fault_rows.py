@@ -21,7 +21,7 @@ def crashes(protocol, downtimes_ms, **columns):
 
 
 def trials_of(*frames, fault="crash-leader", manifest=None, **keys):
-    rows = pd.concat(frames, ignore_index=True)
+    rows = pd.concat(frames, ignore_index=True).assign(fault=fault)
     protocols = [*dict.fromkeys([*rows["protocol"], *keys.get("unaffected", ())])]
     data = {
         "kind": "failover",
