@@ -14,17 +14,17 @@ _SHOWN: Final = {
     "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop", "silent server"),
     "etcd-maximum": ("Max throughput:\nsites",),
     "uneven-load": ("Max throughput:\nshare",),
-    "etcd-crash": ("Mean latency before",),
+    "etcd-crash": ("downtime (median",),
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
-    "split-votes": ("Mean latency before",),
-    "stale-replica": ("Mean latency before",),
+    "split-votes": ("downtime (median",),
+    "stale-replica": ("downtime (median",),
     "leaderless": ("EPaxos is faster", "THROUGHPUT"),
 }
 """A phrase of each paragraph of the output that the page shows."""
 _ROWS: Final = {
-    "etcd-crash": ("Downtime", "Longest wait", "Mean latency before", "after recovery"),
-    "split-votes": ("Downtime", "p95", "Mean latency before"),
-    "stale-replica": ("Downtime", "worst trial"),
+    "etcd-crash": ("surviving sites", "longest wait", "latency before"),
+    "split-votes": ("surviving sites", "latency before"),
+    "stale-replica": ("surviving sites",),
 }
 """If the page shows only some rows of a table: how they begin."""
 
@@ -56,9 +56,9 @@ def excerpt(name: str, output: str) -> str:
         return shown
 
     lines = shown.splitlines()
-    first_row = next(number for number, line in enumerate(lines) if line.lstrip().startswith("Downtime at"))
-    heading, *rows = textwrap.dedent("\n".join(lines[first_row - 1 :])).splitlines()
-    kept = [row for row in rows if row.lstrip().startswith(_ROWS[name])]
+    start = next(number for number, line in enumerate(lines) if line.lstrip().startswith("downtime (median"))
+    heading, *rows = textwrap.dedent("\n".join(lines[start:])).splitlines()
+    kept = [row for row in rows if row.startswith(_ROWS[name])]
     require(len(kept) == len(_ROWS[name]), f"the output of {name} has the rows that its page shows")
     return "\n".join([heading, *kept])
 
