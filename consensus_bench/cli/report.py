@@ -26,6 +26,13 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
     consensus-bench report results/reference
     consensus-bench report results/runs/a results/runs/b --out results/runs/a-and-b
     """
+    from consensus_bench.report.memo import remembering
+
+    with remembering():
+        _report(folders, out, as_json=as_json, quiet=quiet, details=details)
+
+
+def _report(folders: tuple[str, ...], out: str | None, *, as_json: bool, quiet: bool, details: bool) -> None:
     from consensus_bench.api.deferred_reports import write_folder_report
     from consensus_bench.api.kinds import kind_at
     from consensus_bench.experiments.config.ignored import warn_of

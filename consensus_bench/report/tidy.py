@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from statistics import stdev
 from typing import Any, Final
 
 from consensus_bench.experiments.runs.tables import write_csv
@@ -69,5 +68,11 @@ def _numbers(estimate: Estimate) -> dict[str, float | None]:
         "low": float(estimate.low) if math.isfinite(estimate.low) else None,
         "high": float(estimate.high) if math.isfinite(estimate.high) else None,
         "seeds": len(values) or None,
-        "sd": stdev(values) if has_spread else None,
+        "sd": _deviation(values) if has_spread else None,
     }
+
+
+def _deviation(values: Sequence[float]) -> float:
+    """``statistics.stdev`` computes with fractions, which is too slow for a large study."""
+    mean = math.fsum(values) / len(values)
+    return math.dist(values, [mean] * len(values)) / math.sqrt(len(values) - 1)

@@ -53,7 +53,7 @@ def is_degraded(runs: LatencyRuns) -> bool:
     )
 
 
-def availability_row(runs: LatencyRuns, site: str = ALL_SITES) -> Row:
+def availability_row(runs: LatencyRuns, site: str = ALL_SITES, *, has_details: bool = True) -> Row:
     """Return the share of the responses within 1 s or, in a closed loop, of the time with such responses."""
     workload = runs.manifest.workload
     label = "responses within 1 s" if workload.rate or workload.keys == "trace" else "time served within 1 s"
@@ -63,7 +63,7 @@ def availability_row(runs: LatencyRuns, site: str = ALL_SITES) -> Row:
         measures=(IN_TIME,),
         cells={name: (_availability(runs, name, site),) for name in runs.protocols},
         site=site,
-        details=(*_outages(runs), *_counts(runs)) if site == ALL_SITES else (),
+        details=(*_outages(runs), *_counts(runs)) if has_details and site == ALL_SITES else (),
     )
 
 

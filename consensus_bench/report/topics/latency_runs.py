@@ -18,7 +18,7 @@ from consensus_bench.report.common.outcomes.caveats import too_short, with_local
 from consensus_bench.report.common.outcomes.verdicts import beyond_chance, is_left_to_chance
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
 from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
-from consensus_bench.report.frames import Frame, records
+from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import ALL_SITES, Estimate
 
 _POOLED: Final = "ALL"
@@ -37,12 +37,14 @@ class LatencyRuns:
     """
 
     def __init__(self, rows: Frame, manifest: Manifest) -> None:
-        if "in_time_share" in rows:
+        if "in_time_share" in rows and len({*(manifest.shares or {}).values()}) > 1:
             rows = rows.assign(in_time_share=availability_by_share(rows, manifest))
         self.rows = rows
         self.manifest = manifest
         self._records: dict[tuple[str, str, str], dict[str, dict[str, Any]]] = {}
-        self.records = records(rows)
+        self._by_seed: dict[tuple[str, str, str, str], dict[int, float]] = {}
+        columns = [*rows.columns]  # ``records`` converts each cell, which would take most of a large study's time
+        self.records = [dict(zip(columns, cells, strict=True)) for cells in rows.to_numpy(object).tolist()]
         for row in self.records:
             by_seed = self._records.setdefault((row["protocol"], row["site"], row["metric"]), {})
             by_seed[str(row["seed"])] = row
@@ -53,9 +55,11 @@ class LatencyRuns:
 
     def by_seed(self, protocol: str, column: str, site: str = ALL_SITES, metric: str = "execute") -> dict[int, float]:
         """Return the values that the single runs have in ``column``."""
-        seeds = self._records.get((protocol, site, metric), {})
-        values = {int(seed): self._cell(protocol, column, site, metric, seed) for seed in seeds if seed != _POOLED}
-        return {seed: value for seed, value in values.items() if not math.isnan(value)}
+        if (key := (protocol, column, site, metric)) not in self._by_seed:
+            rows = self._records.get((protocol, site, metric), {})
+            values = {int(seed): _number(row.get(column)) for seed, row in rows.items() if seed != _POOLED}
+            self._by_seed[key] = {seed: value for seed, value in values.items() if not math.isnan(value)}
+        return self._by_seed[key]
 
     def value(
         self,
@@ -124,7 +128,7 @@ class LatencyRuns:
     def too_short(self) -> list[str]:
         """The protocols whose mean is infinite only because the runs ended too early."""
         rows = self.rows
-        if "stuck_share" not in rows:
+        if "stuck_share" not in rows or all(_number(row.get("mean_ms")) != math.inf for row in self.records):
             return []
         is_single = rows["seed"].astype(str).ne(_POOLED) & rows["site"].ne(ALL_SITES)
         unbounded = rows[is_single & rows["mean_ms"].eq(math.inf)]
