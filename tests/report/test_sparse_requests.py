@@ -3,11 +3,12 @@
 import pandas as pd
 import pytest
 from comparison_rows import printed
-from consensus_bench.report.study.values import StudyValues
 
 import consensus_bench
 from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
 from consensus_bench.report.common.outcomes.caveats import has_sparse_requests
+from consensus_bench.report.study.rows import StudyRows
+from consensus_bench.report.topics.availability import availability_row
 
 CRASH = {"sites": ["Virginia", "Ohio", "Oregon"], "fault": "crash:leader@6+3", "jobs": 1}
 
@@ -42,7 +43,9 @@ def test_a_comparison_gives_the_gap_at_all_sites_only_if_it_is_an_outage(tmp_pat
 @pytest.mark.slow
 def test_a_study_gives_that_gap_only_in_its_busy_rows(tmp_path):
     consensus_bench.study(vary={"rate": [5, 60]}, protocols=["raft"], runs=1, out=tmp_path, **CRASH)
-    assert [bool(gaps) for gaps in StudyValues(tmp_path).gaps_ms.values()] == [False, True]
+    rows = [availability_row(each.runs) for each in StudyRows(tmp_path).combinations.values()]
+    labels = [[detail.label for detail in row.details] for row in rows]
+    assert ["longest gap, all sites" in each for each in labels] == [False, True]
 
 
 @pytest.mark.slow

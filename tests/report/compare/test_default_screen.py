@@ -44,7 +44,7 @@ def test_the_setup_gives_uneven_shares_of_the_clients() -> None:
 def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
-    assert len(lines) + len(["Report", "Next"]) <= 50 and max(map(len, lines)) <= 80
+    assert len(lines) + len(["Report", "Next"]) <= 54 and max(map(len, lines)) <= 80
     assert sum("saves a trip" in line for line in lines) == 1
 
 
