@@ -103,17 +103,15 @@ def test_the_maximum_throughput_is_that_of_the_quorum(
 @pytest.mark.parametrize(
     ("lagging", "pausing"), [(["raft", "multi-paxos"], ["Raft"]), (["multi-paxos"], []), (["raft"], ["Raft"])]
 )
-def test_the_warning_names_only_the_protocols_that_lag_and_that_would_pause(lagging, pausing, monkeypatch):
+def test_the_warning_names_only_the_protocols_that_lag_and_that_would_pause(lagging, pausing):
     protocols = ["raft", "multi-paxos", "epaxos"]
     options = {name: msgspec.to_builtins(find_protocol(name).options_type()) for name in protocols}
     run = SimpleNamespace(
         protocols=protocols, recorded=Manifest(sites=["Far"], options=options), resources=pd.DataFrame(),
         lag=pd.DataFrame({"protocol": lagging, "site": "Far", "falls_behind": 1}), throughput=[1],
-        capacity=["keep_up_ops"],
+        capacity=pd.DataFrame({"protocol": lagging, "max_throughput_ops": 900, "keep_up_ops": 234}),
     )  # fmt: skip
-    maxima = {name: SimpleNamespace(keep_up_ops=234 if name in lagging else None) for name in protocols}
-    monkeypatch.setattr(outcomes, "printed_maxima", lambda _: maxima)
 
     [warning] = outcomes.falling_behind(run)
     assert re.findall(r"replica, (.*) pauses", warning) == pausing
-    assert warning.split("234/s under ")[1].count(" and ") + 1 == len(lagging) and "every" not in warning
+    assert warning.split("234 ops/s under ")[1].count(" and ") + 1 == len(lagging) and "every" not in warning
