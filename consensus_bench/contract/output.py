@@ -28,6 +28,8 @@ from consensus_bench.contract.signatures import has_signature, is_trace, output_
 
 CHECKSUMS: Final = ".consensus-bench.sums"
 REPORT: Final = ("report.html", "report.md")
+RESULTS_CSV: Final = "results.csv"
+BENCHMARK_REPORT: Final = (*REPORT, RESULTS_CSV)
 CACHED: Final = " (cached: nothing was run)"
 """Follows the printed path of an output that was reused."""
 LOCK_TIMEOUT_S: Final = 30

@@ -11,7 +11,6 @@ from consensus_bench.experiments.runs.tables import write_csv
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Estimate, Row, Topic
 
-RESULTS_CSV: Final = "results.csv"
 _NAMES: Final = ("condition", "protocol", "site", "measure")
 _NUMBERS: Final = ("value", "low", "high", "seeds", "sd")
 

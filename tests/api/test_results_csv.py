@@ -25,7 +25,7 @@ def stored(result):
 @pytest.mark.slow
 def test_a_comparison_has_its_mean_and_each_sites(tmp_path):
     result = consensus_bench.compare(**SMALL, no_sweeps=True, out=tmp_path)
-    means = stored(result).query("measure == 'mean_ms'").set_index("site")
+    means = stored(result).query("condition == 'execute' and measure == 'mean_ms'").set_index("site")
     assert not (tmp_path / "report.html").exists()
     assert means.loc["ALL", "value"] == pytest.approx(result.scores.loc["raft", "execute_mean_ms"])
     assert means["value"].drop("ALL").mean() == pytest.approx(means.loc["ALL", "value"])

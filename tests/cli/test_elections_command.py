@@ -47,7 +47,7 @@ def test_the_output_gives_the_setup_and_only_percentiles_with_enough_trials(tmp_
     text = CliRunner().invoke(command, arguments, catch_exceptions=False).stdout
     setup = " ".join(text.partition("\n\n")[0].split())
     assert [each for each in ("Raft", "300 to 600 ms", *named) if each not in setup] == []
-    assert re.findall(r"^p[\d.]+", text, re.MULTILINE) == ["p10", "p50", "p90"]
+    assert re.findall(r"^  (median|p[\d.]+)", text, re.MULTILINE) == ["median", "p10", "p90"]
 
 
 @pytest.mark.slow

@@ -103,7 +103,7 @@ def test_a_report_in_place_leaves_the_data_as_it_is(kind, tmp_path):
     changed = {
         path.name for path, data in contents(folder).items() if path.parent == folder and before.get(path) != data
     }
-    assert changed - {".consensus-bench.sums"} == {"report.html", "report.md"}
+    assert changed - {".consensus-bench.sums"} == {"report.html", "report.md", "results.csv"}
 
 
 @pytest.mark.slow

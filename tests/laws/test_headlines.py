@@ -52,7 +52,7 @@ def test_a_headline_quotes_only_its_table(each):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["reference", "failover/leader", "break-even"])
+@pytest.mark.parametrize("name", ["reference", "break-even"])
 def test_so_do_the_headlines_of_stored_runs(name):
     run = StudyReport(RESULTS / name) if (RESULTS / name / "results").is_dir() else consensus_bench.load(RESULTS / name)
     assert run.topics

@@ -223,6 +223,8 @@ def _quote(quantity: _Quantity) -> str:
     values = _each(groups)
     if len(groups) == 1 and len(quantity.row.cells) > 1:
         values = f"{next(iter(groups))} for {'both' if len(quantity.row.cells) == 2 else 'all'}"
+    if quantity.row.between == " of ":  # its phrase says which trials are counted
+        return f"the {quantity.subject} is {values}"
     return quantity.under_condition(f"the {quantity.noun} is {values}")
 
 

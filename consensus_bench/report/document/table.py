@@ -13,7 +13,7 @@ from consensus_bench.contract.text import joined
 from consensus_bench.report.common.formatting import MISSING, display_name
 from consensus_bench.report.document.blocks import BEST, Table
 from consensus_bench.report.model import Estimate, Facts, Measure, Row, Topic
-from consensus_bench.report.ranking import Verdict, verdict
+from consensus_bench.report.ranking import Verdict, favoured, verdict
 
 DOUBT_MARK: Final = "*"
 _INDENT: Final = "  "
@@ -156,11 +156,16 @@ def _has_other_doubt(row: Row, protocol: str, said: Mapping[str, Sequence[str]])
 
 
 def leads(row: Row, found: Verdict) -> Iterator[tuple[str, int]]:
-    """Yield each winner with the position of each measure in which it leads all losers."""
-    losers = [name for name in row.cells if name not in found.winners]
-    for name in found.winners:
-        for position, measure in enumerate(row.measures):
-            if all(any(lead.measure == measure for lead in found.duels[name, rival].leads) for rival in losers):
+    """Yield each protocol with the position of each measure in which it has a confirmed lead over all its rivals.
+
+    Those of a winner are the losers. In a trade-off, they are all whom that measure does not favour.
+    """
+    for position, measure in enumerate(row.measures):
+        is_traded = found.kind == "trade-off" and measure.better
+        ahead = favoured(row, position, [*row.cells]) if is_traded else found.winners
+        rivals = [name for name in row.cells if name not in ahead]
+        for name in ahead if rivals else ():
+            if all(any(lead.measure == measure for lead in found.duels[name, rival].leads) for rival in rivals):
                 yield name, position
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from consensus_bench.contract.output import RESULTS_CSV
 from consensus_bench.folder.study import RESULTS
 from consensus_bench.report.common.drawing.style import drawing, save
 from consensus_bench.report.common.formatting import display_name
@@ -24,7 +25,6 @@ from consensus_bench.report.study.folder import StudyReport, read_study
 from consensus_bench.report.study.notes import doubt_notes
 from consensus_bench.report.study.scores import Score
 from consensus_bench.report.study.tables import score_table, site_tables, verdict_table
-from consensus_bench.report.tidy import RESULTS_CSV
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -35,7 +35,7 @@ def test_each_row_has_its_verdict_and_names_a_unit_that_differs():
         ["115 / 358", "166 / 287", "trade-off"],
         ["1.8 s", "none", "b"],
     ]
-    assert table.best == {(0, 1, 0), (0, 1, 1), (4, 2, 0)}
+    assert table.best == {(0, 1, 0), (0, 1, 1), (3, 1, 0), (3, 2, 1), (4, 2, 0)}
 
 
 def test_a_doubt_that_the_headline_omits_marks_its_cell():
