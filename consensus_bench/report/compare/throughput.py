@@ -15,14 +15,21 @@ from consensus_bench.report.compare.samples.summary import kinds_of, latency_nam
 from consensus_bench.report.compare.samples.too_fast import too_fast
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Table, method
 from consensus_bench.report.document.listing import listing_table
-from consensus_bench.report.document.screens import topic_blocks
+from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Topic
 from consensus_bench.report.topics.latency import MIN_SAMPLES
 from consensus_bench.report.topics.maxima import configured, maxima
-from consensus_bench.report.topics.throughput import ESTIMATED, estimated_topic, option_rows, peak_topic, with_options
+from consensus_bench.report.topics.throughput import (
+    ESTIMATED,
+    OPTIONS,
+    estimated_topic,
+    option_rows,
+    peak_topic,
+    with_options,
+)
 from consensus_bench.report.topics.throughput_runs import load_runs, search_runs
 
 OPEN_LOOP: Final = (
@@ -77,9 +84,15 @@ def other_throughput_topics(run: ComparisonFolder) -> list[Topic]:
     """Return the estimates with each set of options, their searches, and the runs of the load sweep."""
     if not has_estimates(run):
         return load_topics(run)
-    rows = option_rows(run.capacity, run.recorded, too_fast(run)).values()
-    by_options = Topic(metric="throughput", rows=tuple(rows), deciding=())
-    return [by_options, search_runs(run.in_order(run.capacity), run.recorded), *load_topics(run)]
+    return [_by_options(run), search_runs(run.in_order(run.capacity), run.recorded), *load_topics(run)]
+
+
+def _by_options(run: ComparisonFolder) -> Topic:
+    """Order the sets of options as ``OPTIONS`` does, and omit a variant that is the scenario's own."""
+    rows = option_rows(run.capacity, run.recorded, too_fast(run))
+    own = rows.get("configured")
+    others = [rows[name] for name in OPTIONS if name in rows and not (own and rows[name].cells == own.cells)]
+    return Topic(metric="throughput", rows=tuple(filter(None, [own, *others])), deciding=())
 
 
 def throughput_scores(run: ComparisonFolder) -> dict[str, dict[str, float]]:
@@ -140,11 +153,10 @@ def load_notes(run: ComparisonFolder, name: str) -> list[str]:
 
 def throughput_part(run: ComparisonFolder) -> Part:
     """Build the page's section."""
-    topic = throughput_topic(run)
     has_tails = len(run.load) and run.load["count"].median() >= MIN_SAMPLES["p99_ms"]
     curve, name, title = ("load_p99", "p99", "Tail") if has_tails else ("load", "p50", "Median")
     blocks: list[Block] = [
-        *(topic_blocks(topic)[:2] if topic else ()),
+        *([topic_table(_by_options(run))] if has_estimates(run) else ()),
         Figure("load_mean", " ".join(["Mean latency by load.", *load_notes(run, "mean")])),
         Figure(curve, " ".join([f"{title} latency by load.", *load_notes(run, name)])),
         Fold("Options and bottlenecks", estimate_tables(run)),

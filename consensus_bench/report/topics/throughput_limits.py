@@ -56,7 +56,7 @@ def limit_details(found: _Maxima, manifest: Manifest, rate: Measure, *, is_brief
     operation = "operation" if manifest.workload.reads else "write"
     details: list[Row | Facts] = [
         Facts("limited by", {name: _bottleneck(each) for name, each in found.items()}),
-        Facts("at", {name: _place(each, city) for name, each in found.items()}),
+        Facts("where", {name: _place(each, city) for name, each in found.items()}),
         *_cpu_times(found, operation, is_brief=is_brief),
         *(row for row in _costs(found, operation) if not (is_brief and row.measures[0].key == "messages_per_op")),
     ]

@@ -171,7 +171,7 @@ def test_the_cpu_time_at_the_bottleneck_has_parts_that_add_up():
     }  # fmt: skip
     assert facts(topic) == {
         "limited by": {"raft": "CPU", "epaxos": "network"},
-        "at": {"raft": "leader", "epaxos": "oak"},
+        "where": {"raft": "leader", "epaxos": "oak"},
     }
 
 
@@ -248,7 +248,7 @@ def test_an_estimate_must_be_15_percent_ahead(ops, expected):
 @pytest.mark.parametrize(("loads", "place"), [({}, "replica"), ({"oak": 1.5, "elm": 0.5}, "oak")])
 def test_an_estimate_names_its_busiest_site_only_under_an_uneven_load(loads, place):
     topic = estimated(search("epaxos", 100, "unbatched", bottleneck_site="oak"), loads=loads)
-    assert facts(topic)["at"] == {"epaxos": place}
+    assert facts(topic)["where"] == {"epaxos": place}
 
 
 def test_options_that_change_nothing_do_not_change_the_verdict():
