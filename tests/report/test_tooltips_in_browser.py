@@ -22,6 +22,8 @@ from consensus_bench.report.model import Row
 from consensus_bench.report.study.folder import StudyReport
 from consensus_bench.report.topics.outage_times import phase_rows
 
+REFERENCE = Path(__file__).parents[2] / "results/reference"
+
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.xslow,
@@ -31,9 +33,9 @@ pytestmark = [
 
 def tooltips(run, tmp_path) -> dict[str, list[dict]]:
     """Return each chart's distinct tooltips by the name of its figure, which must be all that the folder has."""
-    page = consensus_bench.write_report(run.folder)
+    page = consensus_bench.write_report(run.folder, out=tmp_path / "page")
     shown = inspected(tmp_path, Path(__file__).parent / "common/use_charts.js", [page])["report"]
-    assert {path.stem for path in run.folder.glob("figures/*.svg")} == {*shown["figures"]}
+    assert {path.stem for path in page.parent.glob("figures/*.svg")} == {*shown["figures"]}
     return {chart["name"]: chart["tips"] for chart in shown["charts"]}
 
 
@@ -73,7 +75,7 @@ def check_points(tips, points):
 
 
 def test_a_comparison(tmp_path):
-    run = consensus_bench.load(unpack(RELEASES[-1], "compare", tmp_path))
+    run = consensus_bench.load(REFERENCE)
     tips = tooltips(run, tmp_path)
     check_rows(tips.pop("latency"), workload_rows(run))
     check_rows(tips.pop("causes_tail"), tail_rows(run))
