@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -33,7 +34,7 @@ pytestmark = [
 
 def tooltips(run, tmp_path) -> dict[str, list[dict]]:
     """Return each chart's distinct tooltips by the name of its figure, which must be all that the folder has."""
-    page = consensus_bench.write_report(run.folder, out=tmp_path / "page")
+    page = consensus_bench.write_report(run.folder)
     shown = inspected(tmp_path, Path(__file__).parent / "common/use_charts.js", [page])["report"]
     assert {path.stem for path in page.parent.glob("figures/*.svg")} == {*shown["figures"]}
     return {chart["name"]: chart["tips"] for chart in shown["charts"]}
@@ -75,7 +76,8 @@ def check_points(tips, points):
 
 
 def test_a_comparison(tmp_path):
-    run = consensus_bench.load(REFERENCE)
+    folder = shutil.copytree(REFERENCE, tmp_path / "run", ignore=shutil.ignore_patterns("figures", "report.*"))
+    run = consensus_bench.load(folder)
     tips = tooltips(run, tmp_path)
     check_rows(tips.pop("latency"), workload_rows(run))
     check_rows(tips.pop("causes_tail"), tail_rows(run))
