@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -83,7 +83,7 @@ def detail_topics(run: FailoverResults, fault: str) -> dict[str, Topic]:
     }
 
 
-def _of(fault: str, rows: list[Row] | tuple[Row, ...]) -> tuple[Row, ...]:
+def _of(fault: str, rows: Sequence[Row]) -> tuple[Row, ...]:
     return tuple(replace(row, where={"fault": fault}) for row in rows)
 
 

@@ -74,7 +74,7 @@ def test_the_timeline_has_a_bar_for_each_term_if_the_folder_has_them(deposed, tm
     def bars(folder):
         run = FailoverResults(folder)
         figure = draw_timeline(run, run.faults[0])
-        return [bar for axes in figure.axes for bar in axes.containers if bar.get_label().endswith(" leads")]
+        return [bar for axes in figure.axes[2:-1] for bar in axes.containers]  # between the latency and the faults
 
     assert len(bars(deposed.folder)) == len(FailoverResults(deposed.folder).leaders)
     shutil.copytree(deposed.folder, tmp_path / "copy", ignore=shutil.ignore_patterns("leaders.csv"))
