@@ -22,6 +22,8 @@
 # %%
 import matplotlib.pyplot as plt
 import numpy as np
+import pandas as pd
+from matplotlib.colors import CenteredNorm
 
 import consensus_bench
 
@@ -140,6 +142,46 @@ sweep.scores["execute_mean_ms"].unstack().round(1)
 figure, (left, right) = plt.subplots(1, 2, figsize=(10, 3.5), layout="constrained")
 sweep.plot("conflict", ax=left)
 sweep.plot("conflict", ax=right, y="execute_p99_ms")
+plt.show()
+
+# %% [markdown]
+# ## Three figures from `results.csv`
+#
+# Every run writes one tidy table, which is also `estimates`. It has a row per setting, condition, protocol, site and
+# measure. The site "ALL" has the reported number, and `sd` is the standard deviation over the seeds.
+
+# %%
+grid = {"replicas": [3, 5, 7], "conflict": [0, 10, 50]}
+users = ["Virginia", "Oregon", "Dublin"]
+sizes = consensus_bench.study(grid, protocols=["raft", "epaxos"], client_sites=users, clients=5, runs=3, duration=4)
+means = pd.read_csv(sizes.folder / "results.csv").query("condition == 'execute' and measure == 'mean_ms'")
+ms = means.pivot(index=["site", "replicas", "conflict"], columns="protocol", values="value")
+speedup = ms["raft"] / ms["epaxos"]
+
+# %% [markdown]
+# A heat map of a ratio over two settings:
+
+# %%
+ratios = speedup["ALL"].unstack()
+image = plt.imshow(ratios, cmap="RdBu", norm=CenteredNorm(1), origin="lower")
+plt.xticks(range(ratios.shape[1]), ratios.columns)
+plt.yticks(range(ratios.shape[0]), ratios.index)
+image.axes.set(xlabel="writes on the hot key, %", ylabel="replicas")
+plt.colorbar(label="mean latency, Raft / EPaxos")
+plt.show()
+
+# %% [markdown]
+# The speedup at the best and the worst site:
+
+# %%
+speedup.drop("ALL").groupby(["replicas", "conflict"]).agg(worst="min", best="max").round(2)
+
+# %% [markdown]
+# A mean with its standard deviation, by cluster size:
+
+# %%
+by_size = means.query("site == 'ALL' and conflict == 10").pivot(index="replicas", columns="protocol")
+by_size["value"].plot.bar(yerr=by_size["sd"], capsize=3, rot=0, ylabel="mean latency, ms")
 plt.show()
 
 # %% [markdown]

@@ -12,7 +12,8 @@ from consensus_bench.cli.diff import command as diff
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.failover.charts import draw_timeline
 from consensus_bench.report.failover.sections import FailoverReport
-from consensus_bench.report.study.folder import StudyReport, print_results, print_study
+from consensus_bench.report.study.folder import StudyReport
+from consensus_bench.report.study.page import print_results, print_study
 
 pytestmark = pytest.mark.slow
 
@@ -67,7 +68,7 @@ def test_a_study_prints_its_roles_and_each_kind(tmp_path):
     cluster = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "clients": 1, "duration": 3}
     consensus_bench.study({"reads": ["log", "local"]}, **SMALL, **cluster, out=tmp_path)
     report = StudyReport(tmp_path)
-    cells = {measure.column: dict(report.table(measure).rows) for measure in report.measures}
+    cells = report.scores.groupby(level=0).first().map("{:.1f}".format)
     reads, writes = cells["read_p50_ms"], cells["write_p50_ms"]
     assert float(reads["local"]) == 0 < float(writes["local"]) == float(writes["log"])
     print_results(tmp_path, console := Console(file=(out := io.StringIO()), width=200))

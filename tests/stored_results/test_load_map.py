@@ -7,7 +7,6 @@ import tomllib
 
 import pandas as pd
 import pytest
-from consensus_bench.report.study.verdicts import verdicts
 
 import consensus_bench
 from tools.results import load_map
@@ -48,6 +47,6 @@ def test_the_load_reverses_the_verdict_at_one_conflict_rate(tmp_path):
     """These points are off the map's grid, and have other seeds."""
     points = [{"rate": 15, "duration": 41}, {"rate": 600, "duration": 2.5}]
     settings = {"protocols": ["raft", "epaxos"], "runs": [21, 22], "warmup": 1, "jobs": 1, "out": tmp_path}
-    study = consensus_bench.study({"conflict": [4]}, points=points, **settings).run
-    claims = {rate: verdict.claim[:2] for (_, rate), verdict in verdicts(study).items()}
-    assert claims == {15: ("win", ("epaxos",)), 600: ("trade-off", ("epaxos",))}
+    study = consensus_bench.study({"conflict": [4]}, points=points, **settings)
+    claims = {each["where"]["rate"]: (each["kind"], each["winners"]) for each in study.winners}
+    assert claims == {15: ("win", ["epaxos"]), 600: ("trade-off", [])}

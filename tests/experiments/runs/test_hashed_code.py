@@ -105,6 +105,6 @@ def test_a_study_resumes_after_an_edit_of_a_report_but_not_of_a_protocol_or_a_me
         return printed.decode().split()
 
     assert study(1, "cli/study.py") == ["0", "1"]
-    assert study(2, "report/study/sections.py") == ["1", "2"]
+    assert study(2, "report/study/page.py") == ["1", "2"]
     assert study(3, "protocols/raft/core.py") == ["refused"]
     assert study(3, "experiments/metrics/latency.py") == ["refused"]

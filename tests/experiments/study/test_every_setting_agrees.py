@@ -5,14 +5,12 @@ setting fails until ``VALUES`` has two for it. ``OTHER_RUNS`` and ``OTHER_REPORT
 """
 
 import json
-import re
 from functools import cache
 from tempfile import TemporaryDirectory
 from typing import Annotated, NamedTuple, get_args, get_origin
 
 import msgspec
 import pytest
-from consensus_bench.report.study.sites import site_tables
 from pandas import DataFrame
 
 from consensus_bench.api.running import run_experiment
@@ -29,14 +27,10 @@ from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.study.tasks import CapacitySearch, FaultTrial, Simulation
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.checks import general_warnings
-from consensus_bench.report.common.outcomes.impact import outage_text
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
-from consensus_bench.report.document.blocks import Table
 from consensus_bench.report.memo import remembering
-from consensus_bench.report.study.extents import value_words
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.workload import Workload
 
@@ -132,10 +126,9 @@ class Shown(NamedTuple):
     scores: DataFrame
     winners: list[dict]
     notes: list[str]
-    table: Table
+    estimates: DataFrame
     manifests: list[Manifest]
     undecided: int
-    at_fault_site: list[dict[str, str]]
 
 
 @cache
@@ -147,23 +140,7 @@ def shown(kind, settings):
 @remembering()
 def read(run):
     manifests = [*run.manifests.values()] if run.recorded.kind == "study" else [run.recorded]
-    table = run.summary_section().headline[0]
-    at_fault_site = details_at_fault_site(run) if run.recorded.kind == "study" else []
-    return Shown(run.scores, run.winners, run.notes, table, manifests, len(run.recorded.undecided), at_fault_site)
-
-
-def details_at_fault_site(study):
-    """Return what ``--details`` prints for the fault's site, by combination and protocol."""
-    found = [{} for _ in study.points]
-    for table in site_tables(study, study.headline) if study.kind == "failover" else ():
-        for point, hit in study.fault_site_trials.items():
-            [label] = [value_words(value, key) for key, value in study.settings_at[point].items()]
-            for name, sites in hit.groupby("protocol", observed=True)["site"]:
-                [row] = [row for row in table.rows if row[0] == name and {"any", label} & {*row[1].split("; ")}]
-                if sites.nunique() == 1:  # otherwise no column has only the trials that hit its site
-                    column = table.columns.index(study.places.city(sites.iloc[0]))
-                    found[study.points.index(point)][display_name(name)] = row[column]
-    return found
+    return Shown(run.scores, run.winners, run.notes, run.estimates, manifests, len(run.recorded.undecided))
 
 
 def flag(kind, name, value, given):
@@ -210,10 +187,6 @@ def experiments(kind, name, entry):
     return shown("study", json.dumps(study)), [shown(kind, json.dumps(each)) for each in (first, second)]
 
 
-def numbers(cell):
-    return {*re.findall(r"(?<![p\d])\d[\d,.]*|none|target not met|does not recover", cell)}
-
-
 def assert_same_scores(cell, command, seeds):
     """A command pools the operations of its runs, so with several seeds only the availability is the same."""
     ours, theirs = (each.reset_index().set_index("protocol") for each in (cell, command.scores))
@@ -225,37 +198,18 @@ def assert_same_scores(cell, command, seeds):
             assert ours.at[key] == pytest.approx(expected, rel=1e-4, abs=1e-5), key
 
 
-def assert_same_cells(row, command):
-    """In parentheses, a study also has measures that the command does not always print."""
-    for column, name in enumerate(command.table.columns):
-        if name in row:
-            printed = " ".join(each[column] for each in command.table.rows)
-            assert numbers(row[name].partition("(")[0]) <= numbers(printed)
-
-
-def assert_same_at_fault_site(details, command):
-    """A study gives the median in ms, or the range of its seeds if they differ widely."""
-    medians = [row for row in command.table.rows if "fault's site, median" in row[0]]
-    if not medians or "writes" in command.table.columns[0]:
-        return
-
-    assert details, "--details lacks the fault's site"
-    for name, cell in details.items():
-        printed = medians[0][command.table.columns.index(name)].removeprefix("~")
-        if " to " in cell:
-            low_ms, high_ms = (float(each.replace(",", "")) for each in cell.split(" to "))
-            assert low_ms - 50 <= 1000 * float(printed.removesuffix(" s")) <= high_ms + 50
-        elif cell == "does not recover":
-            assert printed == cell
-        else:
-            ms = float(cell.replace(",", ""))  # rounded already
-            assert printed in (outage_text(max(0, ms - 0.5)), outage_text(ms), outage_text(ms + 0.5))
+def assert_same_estimates(rows, command):
+    """Whatever both have in ``results.csv`` is the same, also at single sites."""
+    shared = rows.merge(command.estimates, on=["condition", "protocol", "site", "measure"])
+    assert len(shared) >= rows["protocol"].nunique()
+    for row in shared.itertuples():
+        assert row.value_x == pytest.approx(row.value_y, rel=1e-3, abs=1e-5), row
 
 
 def assert_same_notes(study, number, command):
     [manifest] = command.manifests
     assert cluster_lines(study.manifests[number]) == cluster_lines(manifest)
-    waits = [cause for cause in command.winners[0]["causes"] if "Clients of the faulty replica" in cause]
+    waits = [note for note in command.notes if "Clients of the faulty replica" in note]
     for note in (*notes_among(cluster_lines(manifest)), *general_warnings(manifest), *waits):
         assert any(each.endswith(note) for each in study.notes), note
 
@@ -287,17 +241,17 @@ def test_a_study_plans_the_runs_of_its_command(kind, name, entry):
 def test_a_study_shows_what_its_command_shows(kind, name, entry):
     study, commands = experiments(kind, name, entry)
     cells = [rows for _, rows in study.scores.groupby(level=0, sort=False)]
+    estimates = [rows for _, rows in study.estimates.groupby(study.estimates.columns[0], sort=False)]
     assert study.undecided == sum(command.undecided for command in commands)
 
     for number, command in enumerate(commands):
         ours, theirs = study.winners[number], command.winners[0]
-        for key in ("kind", "winners", "left_out", "caveats"):
+        for key in ("kind", "winners", "caveats"):
             assert ours[key] == theirs[key], key
         assert_same_notes(study, number, command)
 
         seeds = len(command.manifests[0].seeds)
         assert_same_scores(cells[number], command, seeds)
         if seeds == 1 or kind == "failover":
-            assert_same_cells(dict(zip(study.table.columns, study.table.rows[number], strict=True)), command)
-            assert_same_at_fault_site(study.at_fault_site[number], command)
+            assert_same_estimates(estimates[number], command)
             assert ours["values"] == {key: pytest.approx(each, rel=1e-3) for key, each in theirs["values"].items()}

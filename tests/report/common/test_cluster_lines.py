@@ -12,7 +12,7 @@ from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.common.setup.conditions import machine_lines
 from consensus_bench.report.compare.terminal import print_summary
 from consensus_bench.report.failover.sections import print_failover
-from consensus_bench.report.study.folder import print_results
+from consensus_bench.report.study.page import print_results
 from consensus_bench.report.throughput import print_throughput
 
 CLUSTER = {

@@ -7,13 +7,14 @@ from itertools import product
 import pandas as pd
 import pytest
 import run_folder
-from consensus_bench.report.study.sites import site_tables
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
+from consensus_bench.report.document.blocks import Table, tables_in
 from consensus_bench.report.study.curves import Curves, Line, PlotSpec, _styles
 from consensus_bench.report.study.folder import StudyReport, next_command
 from consensus_bench.report.study.notes import moving_clients
+from consensus_bench.report.study.page import parts
 
 SITES = {"eu-west-1": 100, "ap-northeast-1": 300, "ALL": 150}
 
@@ -40,16 +41,22 @@ def grid(**values):
     return [dict(zip(values, each, strict=True)) for each in product(*values.values())]
 
 
+def by_site(study):
+    """Return the rows of the table of latencies by site."""
+    [table] = [table for table in tables_in(parts(study)) if table.columns[0] == "protocol"]
+    return table.rows
+
+
 def drawn(figure):
     return {each.get_label(): each.lines[0].get_xydata().tolist() for each in figure.axes[0].containers}
 
 
 @pytest.mark.slow
 def test_the_open_table_of_latency_has_each_site(tmp_path):
-    section = write(tmp_path, latencies(grid(x=(0, 10)))).sections()[1]
-    [table] = [table for table in section.tables if not table.collapsed]
+    section = parts(write(tmp_path, latencies(grid(x=(0, 10)))))[1]
+    [table] = [block for block in section.blocks if isinstance(block, Table)]
     assert table.columns[2:] == ["Dublin", "Tokyo"]
-    assert table.rows == [["raft", "0", "100", "300"], ["raft", "10", "110", "310"]]
+    assert table.rows == [["raft", "0", "100 / 200", "300 / 600"], ["raft", "10", "110 / 220", "310 / 620"]]
 
 
 @pytest.mark.parametrize(
@@ -63,16 +70,17 @@ def test_the_open_table_of_latency_has_each_site(tmp_path):
 def test_identical_rows_by_site_are_folded_within_each_protocol(tmp_path, extra_ms, labels):
     extra_at = dict(zip(product((1, 2), (3, 4)), extra_ms, strict=True))
     rows = latencies(grid(x=(1, 2), y=(3, 4)), protocols=("raft", "epaxos"))
-    study = write(tmp_path, [row | {"mean_ms": SITES[row["site"]] + extra_at[row["x"], row["y"]]} for row in rows])
-    [table] = site_tables(study, study.headline)
-    assert [row[:3] for row in table.rows] == [[name, *each] for name in study.protocols for each in labels]
-    assert {row[3] for row in table.rows} == {str(100 + ms) for ms in extra_ms}
+    study = write(
+        tmp_path, [row | {"mean_ms": SITES[row["site"]] + extra_at[row["x"], row["y"]], "p99_ms": 900} for row in rows]
+    )
+    assert [row[:3] for row in by_site(study)] == [[name, *each] for name in study.protocols for each in labels]
+    assert {row[3] for row in by_site(study)} == {f"{100 + ms} / 900" for ms in extra_ms}
 
 
 def test_a_folded_row_lists_its_settings_unless_it_has_them_all(tmp_path):
     rows = [row | {"mean_ms": SITES[row["site"]] + 9.0 * (row["x"] == 2)} for row in latencies(grid(x=(1, 2, 3)))]
-    study = write(tmp_path, rows)
-    assert site_tables(study, study.headline)[0].rows == [["raft", "1; 3", "100", "300"], ["raft", "2", "109", "309"]]
+    study = write(tmp_path, [row | {"p99_ms": 900} for row in rows])
+    assert [row[:3] for row in by_site(study)] == [["raft", "1; 3", "100 / 900"], ["raft", "2", "109 / 900"]]
 
 
 @pytest.mark.slow
@@ -80,23 +88,15 @@ def test_a_folded_row_lists_its_settings_unless_it_has_them_all(tmp_path):
 def test_a_chart_that_repeats_the_first_leaves_the_page_but_can_be_plotted(tmp_path, last_factor, shown):
     rows = latencies(grid(x=(0, 10)), sites={"eu-west-1": 100, "ALL": 100})
     study = write(tmp_path, [row | {"p99_ms": row["mean_ms"] * (last_factor if row["x"] else 1)} for row in rows])
-    assert [name for _, name, _, _ in study.figures()] == shown
+    assert [chart.name for chart in study.charts.on_page()] == shown
     assert {"study-1", "study-2"} <= {*study.whole_figures()}
-
-
-def test_a_site_that_only_one_seed_hits_has_a_range_and_a_rough_p99_is_marked(tmp_path):
-    rows = latencies(grid(x=(0,)))
-    rows[0]["mean_ms"] = 900.0
-    study = write(tmp_path, [row | {"count": 333} for row in rows])
-    assert site_tables(study, study.headline)[0].rows == [["raft", "0", "100 to 900", "300"]]
-    assert site_tables(study, study.measures[1])[0].rows == [["raft", "0", "~200", "~600"]]
 
 
 def test_the_slowest_site_keeps_its_column_however_few_its_operations(tmp_path):
     rows = latencies(grid(x=(0,)))
     slowest = max(rows, key=lambda row: row["p99_ms"])["site"]
     study = write(tmp_path, [row | {"count": 333 if row["site"] == slowest else 334} for row in rows])
-    assert site_tables(study, study.measures[1])[0].rows == [["raft", "0", "200", "~600"]]
+    assert by_site(study) == [["raft", "0", "100 / 200", "300 / ~600"]]
 
 
 @pytest.mark.parametrize(
@@ -118,7 +118,7 @@ def test_a_plot_by_site_needs_a_value_of_each_site(tmp_path, options):
 @pytest.mark.slow
 def test_few_lines_share_a_chart_and_the_numbered_ones_keep_their_meaning(tmp_path):
     study = write(tmp_path, latencies(grid(clients=(4, 1, 2), y=(0, 50))))
-    page = {name: drawn(figure) for _, name, figure, _ in study.figures()}
+    page = {name: drawn(figure.draw()) for _, name, figure in study.charts.on_page()}
     assert [*page] == ["lines-load", "lines-1", "lines-2"]
     assert page["lines-1"] == {f"Raft, y {y}": [[n, 200 + n + y] for n in (1, 2, 4)] for y in (0, 50)}
     assert page["lines-load"]["Raft, y 0"] == [[1510, 201], [1520, 202], [1540, 204]]

@@ -7,7 +7,6 @@ from itertools import product
 import pandas as pd
 import pytest
 import run_folder
-from consensus_bench.report.study.sites import site_tables
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.experiments.failover import trial
@@ -66,13 +65,13 @@ def test_a_run_is_too_short_by_its_own_duration(tmp_path):
     row = {"mean_ms": math.inf, "p50_ms": math.inf, "stuck_share": 0.9, "count": 2000, "throughput_ops": 100.0}
     row |= {"silence_ms": 0, "unanswered": 0}
     study = made_up(tmp_path, [{"fault": "none"}, {"fault": "crash:follower@12"}], [row, row])
-    assert study.too_short(study.headline) == {("crash:follower@12", "multi-paxos")}
+    assert [each.too_short for each in study.combinations.values()] == [[], ["multi-paxos"]]
 
 
 def test_flexible_quorums_show_their_price(tmp_path):
     points = [{"phase1_quorum": 2, "phase2_quorum": 2}, {"phase1_quorum": 3, "phase2_quorum": 1}]
     study = made_up(tmp_path, points, [{"tolerated_failures": 1}, {"tolerated_failures": 0}])
-    assert [row[-1] for row in study.brief().table.rows] == ["1", "0"]
+    assert [row[-1] for row in study.findings()[1].rows if "tolerated" in row[0]] == ["0"], "2 of 3 is usual"
 
 
 @pytest.mark.slow
@@ -81,9 +80,7 @@ def test_crashed_clients_have_no_downtime_and_faults_keep_their_name(tmp_path, m
     study = simulated(tmp_path, kind="failover", rate=6, vary={"faults": ["crash-site:leader", "crash:leader"]})
     assert not study.results["given_up"].any()
     assert study.downtimes()["fault_site_ms"].isna().tolist() == [True, False]
-    assert not any("(" in cell for _, cell in study.brief().table.rows)
-    [by_site] = site_tables(study, study.headline)
-    assert [row.count("n/a") for row in by_site.rows] == [1, 0]
+    assert [len(each.site_rows()) for each in study.combinations.values()] == [2, 3]
 
     names = ["crash-site:leader", "crash-leader"]
     assert [each["where"]["fault"] for each in study.winners] == study.scores.reset_index()["fault"].tolist() == names
@@ -92,6 +89,6 @@ def test_crashed_clients_have_no_downtime_and_faults_keep_their_name(tmp_path, m
 
 
 @pytest.mark.slow
-def test_a_varied_bandwidth_is_named_as_the_limit_once(tmp_path):
+def test_a_varied_bandwidth_is_named_as_the_limit(tmp_path):
     study = simulated(tmp_path, kind="throughput", size=65536, vary={"profile.bandwidth_mbps": [50, 100]})
-    assert sum("network" in sentence for sentence in study.answer()) == 1
+    assert [row[1] for row in study.findings()[1].rows if "limited" in row[0]] == ["network"] * 2

@@ -37,21 +37,21 @@ def study(folder, sites=("Ohio", "Seoul"), weights_vary=False, **columns):
     return folder
 
 
-@pytest.mark.parametrize("kind", ["", "write_"])
-@pytest.mark.parametrize("on_x", [False, True])
-def test_a_percentile_over_operations_names_the_reports_column(tmp_path, kind, on_x):
-    column = f"{kind}p50_ms"
-    x, y = (column, "throughput_ops") if on_x else ("clients", column)
-    found = consensus_bench.plot(study(tmp_path), x, y=y)
-    assert {*found.points[column]} == {47}
-    assert found.findings()[-1].endswith(f" {kind}sites_p50_ms")
-    assert found.spec.label(column, {}).endswith("(weighted by operation)")
+@pytest.mark.parametrize("column", ["p50_ms", "write_p50_ms"])
+def test_a_plain_name_is_the_reported_percentile(tmp_path, column):
+    found = consensus_bench.plot(study(tmp_path), "clients", y=column)
+    assert ({*found.points[column]}, found.findings()) == ({122}, [])
+
+
+def test_a_folder_without_weighted_percentiles_says_so(tmp_path):
+    found = consensus_bench.plot(study(tmp_path, p99_ms=300.0), "clients", y="p99_ms")
+    assert found.spec.label("p99_ms", {}).endswith("(weighted by operation)") and len(found.notes) == 1
 
 
 def test_the_reports_percentile_is_labelled_in_words_and_needs_no_note(tmp_path):
     found = consensus_bench.plot(study(tmp_path), "clients", y="write_sites_p50_ms", metric="commit")
     assert ({*found.points["write_sites_p50_ms"]}, found.findings()) == ({122}, [])
-    assert found.spec.label(found.spec.y, {}) == "median write commit latency, ms\n(weighted by site)"
+    assert found.spec.label(found.spec.y, {}) == "median write commit latency, ms"
 
 
 @pytest.mark.parametrize("y", ["p50_ms", "sites_p50_ms"])
@@ -146,9 +146,9 @@ def test_a_stored_column_keeps_its_definition_and_that_of_scores_has_a_prefix(tm
 @pytest.mark.parametrize(
     ("y", "hinted"),
     [
-        ("median", ["execute_p50_ms", "commit_p50_ms"]),
+        ("median", ["commit_p50_ms", "execute_p50_ms", "read_p50_ms", "write_p50_ms"]),
         ("exeute_p50_ms", ["execute_p50_ms"]),
-        ("execute_p90_ms", []),
+        ("execute_p95_ms", []),
         ("max_throughput_ops", []),
     ],
 )
@@ -164,8 +164,8 @@ def test_a_saturated_load_is_drawn_at_the_top(tmp_path):
     table.loc[table.eval("protocol == 'raft' and clients == 8"), "sites_p50_ms"] = math.inf
     table.to_parquet(path)
     [axes] = consensus_bench.plot(tmp_path, "throughput_ops", y="execute_p50_ms").figure().axes
-    raft, epaxos, level = (line.get_xydata().tolist() for line in axes.lines if line.get_label() == "_guide")
-    top = level[0][1]
+    raft, epaxos = (line.get_xydata().tolist() for line in axes.lines if line.get_label() == "_guide")
+    top = axes.lines[-1].get_ydata()[0]
     assert (raft, epaxos) == ([[20, 122], [80, top]], [[80, 122]])
     assert 122 < top < axes.get_ylim()[1] and max(axes.get_yticks()) < top
 
@@ -174,13 +174,6 @@ def test_a_saturated_load_is_drawn_at_the_top(tmp_path):
 def test_a_percentile_of_too_few_operations_is_named(tmp_path, count, notes):
     study(tmp_path, sites_p99_ms=300.0, p99_ms=300.0, count=count)
     assert len(consensus_bench.plot(tmp_path, y="execute_p99_ms").notes) == notes
-
-
-def test_a_stored_percentile_of_reads_stays_unweighted_and_a_hint_names_the_weighted_one(tmp_path):
-    study(tmp_path, read_count=900, write_count=900, read_p50_ms=5.0, read_sites_p50_ms=7.0)
-    assert {*consensus_bench.plot(tmp_path, "clients", y="read_p50_ms").points["read_p50_ms"]} == {5}
-    with pytest.raises(consensus_bench.ConfigError, match=r"mean 'read_sites_p50_ms'\?"):
-        consensus_bench.plot(tmp_path, y="read_median")
 
 
 def test_a_maximum_with_lagging_replicas_is_named(tmp_path):

@@ -6,14 +6,11 @@ import json
 import math
 import shlex
 from itertools import product
-from typing import get_args, get_type_hints
 
 import pandas as pd
 import pytest
 import run_folder
 from click.testing import CliRunner
-from consensus_bench.report.study.verdict_map import _boxes, verdict_map
-from consensus_bench.report.study.verdicts import Claim, verdicts
 from matplotlib.colors import to_hex
 from matplotlib.figure import Figure
 from text_checks import numbers
@@ -21,14 +18,15 @@ from text_checks import numbers
 import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
+from consensus_bench.report.study.claims import Claim, claim_of, is_confirmed
 from consensus_bench.report.study.configuration import fixed_conditions
 from consensus_bench.report.study.folder import StudyReport, next_command
-from consensus_bench.report.study.winner_map import winner_map
+from consensus_bench.report.study.winner_map import _boxes
 
 RAFT = {"mean_ms": 200.0, "p99_ms": 300.0}
 DURATIONS = {20: 101.0, 200: 11.0, 2000: 2.0}
 CONFLICTS = (1, 3, 10, 20, 40, 80)
-TRADE_OFF = Claim("trade-off", ("epaxos",), ("raft",))
+TRADE_OFF = Claim("trade-off", sides=("the mean favours EPaxos", "the p99 favours Raft"))
 
 
 def write(folder, points, epaxos, seeds=3, **scenario):
@@ -44,6 +42,16 @@ def write(folder, points, epaxos, seeds=3, **scenario):
     manifest = {"kind": "study", "scenario": {"kind": "study", **scenario}, "violations": [], "undecided": []}
     (folder / "manifest.json").write_text(json.dumps(run_folder.manifest((), 1) | manifest))
     return StudyReport(folder)
+
+
+def verdict_map(study, name="map"):
+    found = study.whole_figures().get(name)
+    return found and found.draw()
+
+
+def headline(study):
+    found = study.findings()[0]
+    return " ".join([found.text, *found.details])
 
 
 def by_hot_writes(point, _seed):
@@ -65,26 +73,31 @@ def study(tmp_path):
     [
         ({"mean_ms": 150, "p99_ms": 310}, 3, Claim("win", ("epaxos",)), True),
         ({"mean_ms": 150, "p99_ms": 320}, 3, TRADE_OFF, True),
-        ({"mean_ms": 195, "p99_ms": 400}, 3, Claim("win", ("raft",), ("epaxos",)), True),
-        ({"mean_ms": 205, "p99_ms": 400}, 3, Claim("win", ("raft",)), True),
+        ({"mean_ms": 195, "p99_ms": 400}, 3, Claim("win", ("raft",), "p99"), True),
+        ({"mean_ms": 205, "p99_ms": 400}, 3, Claim("win", ("raft",), "p99"), True),
         ({"mean_ms": 195, "p99_ms": 310}, 3, Claim("tie"), True),
-        ({"mean_ms": 250, "p99_ms": 200}, 3, Claim("trade-off", ("raft",), ("epaxos",)), True),
+        (
+            {"mean_ms": 250, "p99_ms": 200},
+            3,
+            Claim("trade-off", sides=("the mean favours Raft", "the p99 favours EPaxos")),
+            True,
+        ),
         ({"mean_ms": 150, "p99_ms": [290, 290, 500]}, 3, TRADE_OFF, False),
         ({"mean_ms": 150, "p99_ms": 500}, 1, TRADE_OFF, False),
         ({"mean_ms": 200, "p99_ms": 500}, 1, Claim("uncertain"), True),
         ({"in_time_share": [1.0, 1.0, 0.5]}, 3, Claim("uncertain"), True),
         ({"mean_ms": math.inf, "p99_ms": math.inf}, 3, Claim("win", ("raft",)), True),
-        ({"mean_ms": 150, "p99_ms": 200, "in_time_share": 0.9}, 3, Claim("availability", ("raft",)), True),
+        ({"mean_ms": 150, "p99_ms": 200, "in_time_share": 0.9}, 3, Claim("win", ("raft",), "availability"), True),
         ({"mean_ms": 150, "p99_ms": 200, "count": 333}, 3, Claim("win", ("epaxos",)), True),
-        ({"mean_ms": 150, "p90_ms": 400, "count": 333}, 3, TRADE_OFF, True),
+        ({"mean_ms": 150, "p99_ms": 400, "count": 333}, 3, TRADE_OFF, True),
     ],
 )
 def test_a_cell_follows_the_scorecards_rule(tmp_path, columns, seeds, claim, confirmed):
     def epaxos(_point, seed):
         return {name: value[seed] if isinstance(value, list) else value for name, value in columns.items()}
 
-    [verdict] = verdicts(write(tmp_path, [{"x": 1}], epaxos, seeds)).values()
-    assert (verdict.claim, verdict.confirmed) == (claim, confirmed)
+    [found] = write(tmp_path, [{"rate": 50}], epaxos, seeds).combinations.values()
+    assert (claim_of(found.topic.deciding_rows, found.verdict), is_confirmed(found.verdict)) == (claim, confirmed)
 
 
 def test_a_duration_that_follows_the_rate_is_no_axis_but_stays_in_the_scores(study):
@@ -137,11 +150,11 @@ def test_the_map_has_the_load_along_x_and_each_label_in_its_region(study):
         return {image[round(y)][round(x)] for x, y in corners}
 
     assert {" ".join(text.get_text().split()): colours_behind(text) for text in axes.texts} == {
-        "EPaxos is faster": {epaxos},
+        "EPaxos is fastest": {epaxos},
         "mean by up to 50 %, p99 by up to 20 %": {epaxos},
         "Trade-off": {mixed},
-        "EPaxos has the lower mean, Raft the lower p99": {mixed},
-        "Raft is faster": {raft},
+        "the mean favours EPaxos, the p99 favours Raft": {mixed},
+        "Raft is fastest": {raft},
         "mean by up to 20 %, p99 by up to 40 %": {raft},
     }
     assert not figure.legends
@@ -159,8 +172,8 @@ def test_the_legend_explains_a_small_region_an_unconfirmed_cell_and_a_missing_on
     assert [patch.get_center().tolist() for patch in figure.axes[0].patches if patch.get_hatch()] == [[4, 4]]
 
 
-@pytest.mark.parametrize(("keys", "count"), [("x", 2000), ("xyz", 2000), ("xy", 50)])
-def test_there_is_no_map_without_two_settings_and_enough_operations(tmp_path, keys, count):
+@pytest.mark.parametrize(("keys", "count"), [("x", 2000), ("xy", 10)])
+def test_there_is_no_map_without_several_settings_and_enough_operations(tmp_path, keys, count):
     points = [dict(zip(keys, values, strict=True)) for values in product((1, 2), repeat=len(keys))]
     assert verdict_map(write(tmp_path, points, lambda *_: {"count": count})) is None
 
@@ -171,14 +184,17 @@ def test_the_map_draws_every_kind_of_claim(tmp_path):
         "win": {"mean_ms": 100.0},
         "trade-off": {"mean_ms": 100.0, "p99_ms": 600.0},
         "tie": {},
-        "uncertain": {"p99_ms": 600.0},
+        "uncertain": {},
         "availability": {"in_time_share": 0.5},
     }
-    assert {*kinds} == {*get_args(get_type_hints(Claim)["kind"])}
     points = [{"x": x, "y": y} for x, y in product((1, 2), kinds)]
-    [axes] = verdict_map(write(tmp_path, points, lambda point, _: kinds[point["y"]], seeds=1)).axes
-    titles = [text.get_text() for text in axes.texts if text.get_weight() == "bold"]
-    assert titles == ["EPaxos is faster", "Trade-off", "Tie", "Unclear", "Raft is more available"]
+
+    def epaxos(point, seed):
+        return {"p99_ms": 600.0} if point["y"] == "uncertain" and not seed else kinds[point["y"]]
+
+    [axes] = verdict_map(write(tmp_path, points, epaxos)).axes
+    titles = [" ".join(text.get_text().split()) for text in axes.texts if text.get_weight() == "bold"]
+    assert titles == ["EPaxos is fastest", "Trade-off", "Tie", "Unclear", "Raft wins by the availability"]
 
 
 @pytest.mark.parametrize(("given", "drawn"), [(["300,600", "1000,2000"],) * 2, ([10, 2], [2, 10])])
@@ -204,9 +220,7 @@ def test_the_map_states_its_sites_and_a_load_that_does_not_vary(tmp_path, key, w
 
 @pytest.mark.slow
 def test_the_map_leads_the_report_and_the_suggested_plot_works(study):
-    figures = study.figures()
-    assert next(figures)[:2] == ("answer", "map")
-    assert next(figures)[2].axes[0].get_xlabel() == "offered load, ops/s", "the chart beside it has the same axes"
+    assert [name for section, name, _ in study.charts.on_page() if not section] == ["map"]
     assert CliRunner().invoke(group, shlex.split(next_command(study.folder))).exit_code == 0
 
 
@@ -214,46 +228,41 @@ def test_a_lead_that_no_value_has_at_every_load_is_counted(tmp_path):
     ms = {(1, 0): 100, (1, 5): 100, (1, 9): 200, (2, 0): 100, (2, 5): 300, (2, 9): 300}
     points = [{"rate": rate, "conflict": conflict} for rate, conflict in ms]
     found = write(tmp_path, points, lambda point, _: {"mean_ms": ms[point["rate"], point["conflict"]]})
-    assert found.answer()[0] == "EPaxos has the lowest latency in 3 of 6 combinations, and Raft in 2."
+    assert numbers(found.findings()[0].text) == [3, 6, 2]
 
 
 def test_the_map_of_one_statistic_tells_a_tie_from_an_unclear_result(tmp_path):
     means = {1: (200, 201, 202), 2: (190, 200, 400), 3: (100, 100, 100)}
     points = [{"x": x, "y": y} for x, y in product(means, "ab")]
     found = write(tmp_path, points, lambda point, seed: {"mean_ms": means[point["x"]][seed]})
-    figure = winner_map(found.rankings[found.headline], found.protocols, found.unclear_in(found.headline))
-    assert [text.get_text() for text in figure.axes[0].texts] == ["tie", "?", "50%"] * 2
+    texts = verdict_map(found, "winner-1").axes[0].texts
+    titles = [" ".join(text.get_text().split()) for text in texts if text.get_weight() == "bold"]
+    assert titles == ["Tie", "Unclear", "EPaxos leads"]
 
 
 @pytest.mark.parametrize(("first", "said"), [((120, 170, 330), [2, 3]), ((300, 300, 300), [50])])
 def test_only_a_tie_makes_a_threshold_of_a_lead_in_the_tail(first, said, tmp_path):
     points = [{"x": x} for x in (0, 50, 95)]
     found = write(tmp_path, points, lambda point, seed: {"mean_ms": 200, "p99_ms": 200 if point["x"] else first[seed]})
-    assert numbers(found.answer()[0]) == said
+    assert numbers(found.findings()[0].text.replace("p99", "")) == said
 
 
-def test_cells_have_the_tail_that_decided_and_each_lead_in_bold(tmp_path):
+def test_cells_have_the_tail_and_a_winners_lead_in_bold(tmp_path):
     tails = {1: (500, 500, 500), 2: (120, 170, 310)}
     points = [{"x": x} for x in tails]
     found = write(tmp_path, points, lambda point, seed: {"mean_ms": 90, "p99_ms": tails[point["x"]][seed]})
-    table = found.brief().table
+    table = found.findings()[1]
     assert table.rows == [
-        ["1", "200 / 300 ms", "90 / 500 ms", "trade-off"],
-        ["2", "200 / 300 ms", "90 / ~200 ms", "EPaxos"],
+        ["1", "200 / 300", "90 / 500", "trade-off"],
+        ["2", "200 / 300", "90 / ~200", "EPaxos"],
     ]
-    assert table.best == {(0, 2, 0), (0, 1, 1), (1, 2, 0)}
-    assert [text for text, is_bold in table.marked(0, 1, "200 / 300 ms (99%)") if is_bold] == ["300 ms"]
+    assert table.best == {(1, 2, 0)}
 
 
 def test_a_number_goes_on_the_x_axis_although_a_name_changes_the_ranking(tmp_path):
     points = [{"name": name, "n": n} for name, n in product("ab", (3, 5, 7))]
     found = write(tmp_path, points, lambda point, _: {"mean_ms": 90 if point["name"] == "a" else 400})
-    assert (found.rankings[found.headline].axis, found.grid.axis) == (1, 0)
-
-
-def test_a_tail_that_is_close_only_on_average_is_no_tie(tmp_path):
-    found = write(tmp_path, [{"x": 1}], lambda _, seed: {"mean_ms": 90, "p99_ms": (220, 300, 380)[seed]})
-    assert found.unclear_in(found.measures[1]) == {(1,)}
+    assert (found.charts.axis, found.grid.axis) == (1, 0)
 
 
 def test_an_unbounded_latency_is_drawn_above_the_others(tmp_path):
@@ -267,28 +276,24 @@ TRADES = {"mean_ms": 150, "p99_ms": 500}
 
 
 @pytest.mark.parametrize(
-    ("rows", "headline"),
+    ("rows", "expected"),
     [
         (
             [{"mean_ms": 100, "p99_ms": 200}, TRADES, {"mean_ms": 300, "p99_ms": 600}],
-            "EPaxos has the lowest mean with x of up to 1, and Raft with 2. "
-            "EPaxos has the lowest tail latency with x of 0, and Raft from 1.",
-        ),
-        (
-            [TRADES, TRADES | {"count": 500, "p90_ms": 400}],
-            "EPaxos has the lowest mean in both combinations. Raft has the lowest tail latency in both combinations.",
+            "EPaxos is fastest with x of 0, and Raft with 2. "
+            "With x of 1, there is a trade-off: the mean favours EPaxos; the p99 favours Raft.",
         ),
         (
             [TRADES, TRADES | {"count": 100, "p90_ms": 200}],
-            "EPaxos has the lowest mean in both combinations. Raft has the lowest tail latency in 1 of 2 combinations.",
+            "In both combinations, there is a trade-off: the mean favours EPaxos; the p99 favours Raft.",
         ),
         (
-            [TRADES, TRADES | {"in_time_share": 0.5}],
-            "EPaxos has the lowest mean with x of 0. Raft has the lowest tail latency with x of 0. "
-            "Raft has the highest availability with x of 1.",
+            [{"mean_ms": 300, "p99_ms": 600}, TRADES | {"in_time_share": 0.5}],
+            "Raft wins in both combinations. With x of 1, the win is by the availability.",
         ),
     ],
 )
-def test_the_headline_covers_the_trade_offs(rows, headline, tmp_path):
-    found = write(tmp_path, [{"x": x} for x in range(len(rows))], lambda point, _: rows[point["x"]])
-    assert found.answer()[0] == headline
+def test_the_headline_covers_every_verdict(rows, expected, tmp_path):
+    assert (
+        headline(write(tmp_path, [{"x": x} for x in range(len(rows))], lambda point, _: rows[point["x"]])) == expected
+    )
