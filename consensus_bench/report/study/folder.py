@@ -15,6 +15,7 @@ from consensus_bench.experiments.runs.checkpoints import read_manifest
 from consensus_bench.experiments.runs.other_releases import other_release, repeating_command
 from consensus_bench.folder.study import missing_shard, unfinished_runs
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
+from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.outcomes.checks import general_warnings, safety_line
 from consensus_bench.report.common.pages.folder import Charts
 from consensus_bench.report.document.blocks import Block, Table
@@ -58,8 +59,8 @@ class StudyReport(StudyRows, WithThroughputs, WithDowntimes):
     def findings(self) -> list[Block]:
         """A single combination gets the whole table of its command."""
         if len(self.points) <= 1:
-            topics = (each.topic for each in self.combinations.values())
-            return [block for topic in topics for block in (headline(topic), topic_table(topic))]
+            single = (each.topic for each in self.combinations.values())
+            return [block for topic in single for block in (headline(topic), topic_table(topic))]
 
         shown = abridged(self.points, self.grid.axis, MAX_ON_SCREEN)
         table = self.brief_table(shown)
@@ -84,7 +85,7 @@ class StudyReport(StudyRows, WithThroughputs, WithDowntimes):
         return [*general_warnings(replace(self.recorded, complete=True)), *incomplete]
 
     @cached_property
-    def qualifications(self) -> list[str]:
+    def qualifications(self) -> list[Note]:
         """The notes on the results, each with the combinations at which it holds."""
         return study_notes(self)
 

@@ -87,7 +87,7 @@ def _opening(study: StudyReport, charts: Sequence[PageChart]) -> Part:
         *paragraphs(study.setup_lines(), "setup"),
         *findings,
         *_figures(charts, ""),
-        *as_notes(study.qualifications),
+        *study.qualifications,
         Text(" ".join([*study.closing_sentences(), *legend(findings)])),
         Fold("Each combination", _each_combination(study)),
         method([_RULES] if has_rivals else []),
