@@ -20,6 +20,7 @@ from consensus_bench.experiments.study import run as study_run
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.study import how_to_finish
 from consensus_bench.inputs.workloads.sources import trace_of
+from consensus_bench.migrations.tables import migrate_latencies
 from consensus_bench.report.study.folder import next_command
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
@@ -43,7 +44,7 @@ def advised(message):
 def killed_study(release):
     """Return the study of ``release`` as if it had been killed before its last run, and the table that it had."""
     folder = unpack(release, "study", Path()).rename("old study")
-    table = pd.read_parquet(folder / "results")
+    table = migrate_latencies(pd.read_parquet(folder / "results"))
     for file in (folder / "results").iterdir():
         file.unlink()
     max((folder / "runs").glob("*.msgpack")).unlink()

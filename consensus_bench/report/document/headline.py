@@ -104,7 +104,7 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
     else:
         [main] = reasons
         quoted.remove(main)
-        claim = _wins(found, topic.praise) if main == ranked[0] else f"{_wins(found)} by the {main.noun}"
+        claim = _wins(found, topic.praise) if main == ranked[0] else _wins(found)
         ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.noun} is {_span(main, found.winners)}"
         yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}."
     yield from (_sentence(_quote(each)) for each in quoted)

@@ -49,6 +49,7 @@ def _data(topic: Topic) -> dict[str, Any]:
         "causes": [text for row in rows for text in _causes(row)],
         "exceptions": [*_exceptions(topic, found)],
         "caveats": [note for note in notes_among(topic.notes) if note.kind == "caveat"],
+        "notes": [note for note in notes_among(topic.notes) if note.kind != "caveat"],
         "outcomes": {},
         "undecided": "order" if found.kind == "uncertain" else "",
         "cited": cited,

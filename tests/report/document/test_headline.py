@@ -28,7 +28,7 @@ def said(*rows, **fields):
         ),
         (
             {"a": (100, 200), "b": (101, 300)},
-            "a wins by the p99: its p99 is 200 ms, against 300 ms for b. The mean is 100 ms for a and 101 ms for b.",
+            "a wins: its p99 is 200 ms, against 300 ms for b. The mean is 100 ms for a and 101 ms for b.",
         ),
         (
             {"a": (114, 358), "b": (166, 288)},
