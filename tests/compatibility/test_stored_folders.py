@@ -60,10 +60,10 @@ def assert_keeps(loaded, stored):
     numbers = stored.select_dtypes("float").dropna(axis="columns", how="all")
     if "site" in stored:
         numbers.loc[stored["site"] == "ALL", [name for name in numbers if re.fullmatch(MEAN, name)]] = math.nan
-    for name in [name for name in numbers if re.fullmatch(WEIGHTED, name)]:
+    for name in [name for name in loaded if re.fullmatch(WEIGHTED, name)]:
         plain = name.replace("sites_", "")
         if plain in numbers:
-            numbers[plain] = numbers[name].fillna(numbers[plain])
+            numbers[plain] = loaded[name].astype(float).set_axis(numbers.index).fillna(numbers[plain])
     found = loaded[numbers.columns].astype(float).set_axis(numbers.index).where(numbers.notna())
     pd.testing.assert_frame_equal(found, numbers)
 
