@@ -117,3 +117,18 @@ def test_a_study(tmp_path):
         for name, text in tip["values"]:
             own = known[known["protocol"].map(display_name) == name]
             check_points([{"values": [(name, text)]}], own[["value"]].assign(line=name))
+
+
+def test_a_map_of_winners(tmp_path):
+    folder = shutil.copytree(
+        REFERENCE.with_name("break-even"), tmp_path / "run", ignore=shutil.ignore_patterns("figures")
+    )
+    run = StudyReport(folder)
+    plain = {"trade-off": "Trade-off", "tie": "Tie", "uncertain": "Unclear"}
+    verdicts = {(each["where"]["clients"], each["where"]["conflict"]): each for each in run.winners}
+    tips = tooltips(run, tmp_path)["map"]
+    assert len(tips) > 1
+    for tip in tips:
+        clients, conflict = (float(each.replace(",", "")) for each in re.findall(r"\d[\d,.]*", tip["heading"]))
+        [[_, text]], verdict = tip["values"], verdicts[clients, conflict]
+        assert text.startswith(plain.get(verdict["kind"]) or display_name(verdict["winners"][0])), tip

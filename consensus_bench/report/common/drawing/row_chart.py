@@ -115,7 +115,9 @@ class RowChart(NamedTuple):
 
     def draw(self, axes: Any) -> None:
         """Draw it on ``axes``."""
-        places = [each for row in self.rows for each in (row, *(self._line(row, name) for name in self.protocols))]
+        places: list[Row | _Line] = []
+        for row in self.rows:
+            places += [row, *(self._line(row, name) for name in self.protocols)]
         lines = {y: line for y, line in enumerate(places) if isinstance(line, _Line)}
         scale = 1.03 * max((x for y, line in lines.items() for x in self._ends(y, line)), default=0) or 1
         points = _draw_frame(axes, places, lines, self.label, scale)
