@@ -85,7 +85,8 @@ def setting_notes(manifest: Manifest, medians_ms: dict[str, float]) -> Iterator[
     if thrifty := [name for name in down if manifest.options_of(name).get("thrifty")]:
         yield f"Under {_names(thrifty)}, a request first goes to only as many replicas as it needs (thrifty quorums)."
     if fewer := weaker(manifest.tolerates):
-        yield f"{_names(fewer)} {'tolerates' if len(fewer) == 1 else 'tolerate'} fewer failures than the rest."
+        verb = "tolerates" if len(fewer) == 1 else "tolerate"
+        yield condition(f"{_names(fewer)} {verb} fewer failures than the rest.")
 
 
 def with_open_question(topic: Topic, tail_flag: str = f"--runs {TRIALS_FOR_P95}") -> Topic:
