@@ -129,7 +129,7 @@ def study(folder: Path, rows: dict[str, Any]) -> str:
     """Write a study folder with the given result columns, and return its path."""
     (folder / "results").mkdir(parents=True)
     pd.DataFrame(rows).to_parquet(folder / "results" / "1-of-1.parquet")
-    scenario = {"kind": "elections"} if "down" in rows else {}
+    scenario = {"kind": "elections"} if "down" in rows else {"kind": "failover"} if "fault" in rows else {}
     (folder / "manifest.json").write_text(json.dumps({"kind": "study", "scenario": scenario}))
     return str(folder)
 

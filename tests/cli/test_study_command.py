@@ -56,9 +56,7 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path, monkeypatch: pytest.
 def test_latency_under_faults_is_shown_with_availability(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     skip_reports(monkeypatch)
     args = ("--protocols", "raft", "--vary", "clients=1", "--out", str(tmp_path), "--fault", "pause:leader@0.5")
-    assert re.search(
-        r"^1 +[\d,.]+ ms \([\d.]+/s, \d+\.\d%\)$", study(*QUICK, *args, "--duration", "3").stdout, re.MULTILINE
-    )
+    assert re.search(r"within 1 s +\d+\.\d %$", study(*QUICK, *args, "--duration", "3").stdout, re.MULTILINE)
 
 
 def test_a_violation_prints_a_replay_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,7 +4,6 @@ import io
 
 import pytest
 from click.testing import CliRunner
-from consensus_bench.report.failover.tables import impact_tables, sites_table
 from rich.console import Console
 
 import consensus_bench
@@ -24,17 +23,14 @@ def test_failover_separates_reads_from_writes(tmp_path):
     load = {"sites": "Virginia,Dublin,Tokyo", "rate": 60, "read_by": "local", "client_timeout": 300}
     consensus_bench.failover(**SMALL, **load, faults=["crash:Tokyo"], at=2, duration=6, out=tmp_path)
     run = FailoverReport(tmp_path)
-    section = run.summary_section()
-    latencies = [float(cell.removesuffix(" ms")) for _, cell in section.headline[0].rows if cell.endswith(" ms")]
-    reads_before, reads_after, *reads_elsewhere = latencies[:4]
-    writes_before, writes_after, *writes_elsewhere = latencies[4:]
-    assert reads_before == 0 < reads_after < writes_before
-    assert reads_elsewhere == [0, 0] and writes_elsewhere == pytest.approx([100, 100], rel=0.02)
-    assert writes_after == pytest.approx(writes_before, rel=0.02)  # Tokyo's writes still travel to the leader
-    assert "reads=local" in section.headline[0].caption
-    assert impact_tables(run, run.faults[0])[0].columns[-2:] == ["reads ms", "writes ms"]
-    assert sites_table(run, run.faults[0]).caption.startswith("Reads and writes together")
-    _, reads, writes, _ = draw_timeline(run, run.faults[0]).axes
+    rows = run.estimates.query("site == 'ALL' and measure.str.contains('_mean_')")
+    ms = rows.set_index(["condition", "measure"])["value"]
+    assert ms["failover", "read_mean_before_ms"] == 0 < ms["failover", "read_mean_after_ms"]
+    assert ms["failover", "read_mean_after_ms"] < (writes_before := ms["failover", "write_mean_before_ms"])
+    assert ms["failover", "write_mean_after_ms"] == pytest.approx(writes_before, rel=0.02), "Tokyo's go to the leader"
+    assert ms["other_sites"].tolist() == pytest.approx([0, 0, 100, 100], rel=0.02)
+    assert "reads=local" in " ".join(run.setup_lines())
+    _, reads, writes, *_ = draw_timeline(run, run.faults[0]).axes
     assert (reads.get_ylabel(), writes.get_ylabel()) == ("read, ms", "write, ms")
 
 
@@ -47,7 +43,7 @@ def test_local_reads_do_not_hide_the_downtime_of_writes(tmp_path):
     assert [each.verdict for each in result.limits] == ["passed", "exceeded"]
     run = FailoverReport(tmp_path)
     assert run.failover.query("site == 'ALL'")["downtime_ms"].max() == 0
-    assert float(run.summary_section().headline[0].rows[0][1].removesuffix(" s")) > 0.9
+    assert run.winners[0]["values"]["median"]["raft"] > 900
 
 
 def test_the_downtime_of_writes_cannot_be_limited_without_writes(tmp_path):
