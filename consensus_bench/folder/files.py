@@ -3,12 +3,19 @@
 from pathlib import Path
 from typing import Final
 
-from consensus_bench.contract.output import REPORT, images
+from consensus_bench.contract.output import BENCHMARK_REPORT, images
 
 RUNS: Final = Path("results/runs")
 """Holds the folders for which no ``--out`` is given."""
 
-_SIMULATED: Final = (*REPORT, "scenario.toml", "summary.csv", "faults.csv", "checks.json", "operations.parquet")
+_SIMULATED: Final = (
+    *BENCHMARK_REPORT,
+    "scenario.toml",
+    "summary.csv",
+    "faults.csv",
+    "checks.json",
+    "operations.parquet",
+)
 COMPARE_FILES: Final = (
     *_SIMULATED, "load.csv", "conflict.csv", "costs.csv", "resources.csv", "bounds.csv", "timeline.parquet",
     *images("figures/latency_by_site", "figures/world", "figures/distribution"),
@@ -18,7 +25,7 @@ COMPARE_FILES: Final = (
     *images("figures/downtime", "figures/longest_wait", "figures/latency_timeline"),
     *images("figures/causes_tail"),
     *images("figures/latency", "figures/throughput", "figures/failover", "figures/downtime_by_phase"),
-    *images("figures/load_p99", "figures/cpu_by_options"),
+    *images("figures/load_mean", "figures/load_p99", "figures/cpu_by_options"),
     "scenes.json",
 )  # fmt: skip
 PROCESS_FILES: Final = ("metrics.csv", *images("figures/metric-[0-9]", "figures/metric-[0-9][0-9]"))
@@ -28,11 +35,12 @@ FAILOVER_FILES: Final = (
     *images("figures/failover-[0-9]", "figures/downtime_by_phase-[0-9]"),
 )  # fmt: skip
 STUDY_FILES: Final = (
-    *REPORT, "combinations.csv", *images("figures/study-[0-9]", "figures/study-1[0-9]", "figures/winner-[12]"),
+    *BENCHMARK_REPORT, "combinations.csv",
+    *images("figures/study-[0-9]", "figures/study-1[0-9]", "figures/winner-[12]"),
     *images("figures/lines-[0-9]", "figures/lines-load", "figures/fast_path-[0-9]", "figures/changing-[0-9]"),
 )  # fmt: skip
 DEVIATION_FILE: Final = "deviation.csv"
-ELECTION_FILES: Final = (*REPORT, "elections.csv", "quantiles.csv", *images("figures/elections"))
+ELECTION_FILES: Final = (*BENCHMARK_REPORT, "elections.csv", "quantiles.csv", *images("figures/elections"))
 SOAK_FILES: Final = (
     "runs.csv", "summary.csv", "summary.md",
     *(f"failures/seed-*[0-9].{kind}" for kind in ("toml", "json", "txt", "png", "svg")),

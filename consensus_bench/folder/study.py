@@ -33,7 +33,7 @@ from consensus_bench.folder.stored_runs import read_run
 from consensus_bench.folder.throughput import MEASUREMENTS as THROUGHPUT
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.migrations.studies import former_columns
-from consensus_bench.migrations.tables import migrate_study_results
+from consensus_bench.migrations.tables import migrate_latencies, migrate_study_results
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -178,7 +178,7 @@ def read_results(folder: Path) -> DataFrame:
     manifest = read_manifest(folder) or {}
     if unfinished_runs(folder) and other_release(manifest):
         warn_once(f"{folder}: the study is unfinished; {how_to_finish(folder)}")
-    return migrate_study_results(results, manifest.get("scenario", {}))
+    return migrate_study_results(migrate_latencies(results, Manifest.of(manifest).shares), manifest.get("scenario", {}))
 
 
 def how_to_finish(folder: Path) -> str:

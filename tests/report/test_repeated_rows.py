@@ -1,30 +1,23 @@
 """A row or column that says nothing new is not printed, but stays in the scores. known_runs.py explains the values."""
 
 import json
-import math
 
 import known_runs as known
-import pandas as pd
 import pytest
 from checking_helpers import slow_if
+from comparison_rows import lines
 from released import unpack
 
-from consensus_bench.report.answers.real_code import FAILOVER_CAVEAT
-from consensus_bench.report.common.outcomes.impact import overview_rows
 from consensus_bench.report.compare.page.significance import differences
 from consensus_bench.report.compare.plots.over_time import before_and_after
-from consensus_bench.report.compare.text.rows import printed_rows, score_rows
-from consensus_bench.report.failover.conclusions import fault_answer
 from consensus_bench.report.failover.results import FailoverResults
-
-
-def printed(run):
-    return {row.key: row for row in printed_rows(score_rows(run))}
+from consensus_bench.report.failover.summary import fault_topic
+from consensus_bench.report.topics.real_code import FAILOVER_CAVEAT
 
 
 @pytest.mark.parametrize(
     ("earlier", "is_printed"),
-    [((), False), slow_if(True, ("mean_ms",), True), slow_if(True, ("p99_ms", "sites_p99_ms"), True)],
+    [((), False), slow_if(True, ("mean_ms", "sites_mean_ms"), True), slow_if(True, ("p99_ms", "sites_p99_ms"), True)],
 )
 def test_the_commit_latency_is_printed_if_one_protocol_commits_earlier(tmp_path, earlier, is_printed):
     def edit(frames):
@@ -34,65 +27,8 @@ def test_the_commit_latency_is_printed_if_one_protocol_commits_earlier(tmp_path,
         summary.loc[is_commit & (summary["protocol"] == "epaxos"), [*earlier]] -= 1
 
     run = known.write(tmp_path, (known.summary, known.bounds), edit)
-    rows = printed(run)
-    assert ("commit_mean_ms" in rows, "commit_p99_ms" in rows) == (is_printed, is_printed)
-    assert [key for key, row in rows.items() if row.heading] == ["commit_mean_ms" if is_printed else "execute_mean_ms"]
+    assert ("commit only" in lines(run)) == is_printed
     assert run.scores.loc["raft", "commit_mean_ms"] == 213
-
-
-@pytest.mark.parametrize(
-    ("leaderless", "extra_ms", "is_printed"),
-    [([], 0, False), slow_if(True, [], 10, True), slow_if(True, ["epaxos"], 0, True)],
-)
-def test_a_busier_hot_key_is_printed_if_it_could_matter(tmp_path, leaderless, extra_ms, is_printed):
-    """Under a leader it can: quorum reads and early responses wait for conflicting writes."""
-
-    def edit(frames):
-        for protocol, ms in known.PROTOCOL.items():
-            rows = f"workload == 'hot_key' and protocol == '{protocol}'"
-            known.change(frames["workloads"], rows, sites_mean_ms=ms + 13, sites_p99_ms=ms + 66 + extra_ms)
-
-    run = known.write(tmp_path, (known.summary, known.bounds, known.workloads), edit, leaderless=leaderless)
-    assert ("hot_key_mean_ms" in printed(run)) == is_printed
-    assert run.scores.loc["raft", "hot_key_mean_ms"] == 213
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(
-    ("leaderless", "extra_ms", "is_printed"), [([], 0, False), ([], 500, True), (["epaxos"], 0, True)]
-)
-def test_the_downtime_of_the_hot_key_is_printed_if_it_could_differ(tmp_path, leaderless, extra_ms, is_printed):
-    def edit(frames):
-        card = frames["scorecard"]
-        card["failover_contended_ms"] = card["failover_other_sites_ms"] + extra_ms
-
-    run = known.write(
-        tmp_path, (known.summary, known.bounds, known.capacity, *known.CRASHES), edit, leaderless=leaderless
-    )
-    assert ("failover_contended_ms" in printed(run)) == is_printed
-    assert run.scores.loc["raft", "failover_contended_ms"] == 2300 + extra_ms
-
-
-def failover_rows(**columns):
-    """Map each key to whether it is printed, for two trials of each of two protocols."""
-    times = {"downtime_ms": 1800.0, "unavailable_ms": 1800.0, "before_ms": 1.0, "after_ms": 1.0}
-    trials = pd.DataFrame({"protocol": [*"ppqq"], "seed": [1, 2, 1, 2], "end_state": "recovered", **times, **columns})
-    rows = overview_rows(
-        pd.concat([trials.assign(site="a"), trials.assign(site="ALL")], ignore_index=True), ["a"], None
-    )
-    return {key: bool(label) for key, label, _, _ in rows}
-
-
-@pytest.mark.parametrize(("waits_ms", "is_printed"), [([1810] * 4, False), ([1810, 1810, 2000, 2000], True)])
-def test_the_longest_wait_is_printed_if_it_differs_from_the_downtime(waits_ms, is_printed):
-    assert failover_rows(longest_wait_ms=waits_ms)["longest_wait_p50_ms"] == is_printed
-
-
-@pytest.mark.parametrize(
-    ("changes", "is_printed"), [([1, 1, math.nan, math.nan], False), ([1, 1, 0, 0], True), ([1, 1, 0, 2], True)]
-)
-def test_leader_changes_are_printed_unless_every_trial_has_one(changes, is_printed):
-    assert failover_rows(leader_changes=changes)["leader_changes"] == is_printed
 
 
 @pytest.mark.parametrize(
@@ -117,7 +53,7 @@ def test_a_difference_that_rounds_to_zero_is_significant_only_if_the_latencies_a
         for protocol, ms in {"raft": raft_ms, "epaxos": epaxos_ms}.items():
             known.change(frames["summary"], f"protocol == '{protocol}'", mean_ms=ms, sites_mean_ms=ms)
 
-    [row] = differences(known.write(tmp_path, (known.summary, known.bounds), edit)).tables[0].rows
+    [row] = differences(known.write(tmp_path, (known.summary, known.bounds), edit))[0].rows
     assert row[-1].startswith("significant") == is_significant
 
 
@@ -132,4 +68,4 @@ def test_real_epaxos_is_mentioned_only_if_a_key_stalled(tmp_path, stall_ms, coun
     run = FailoverResults(path.parent)
     run.trials[["downtime_ms", "other_sites_ms", "key_stall_ms"]] = 0.0
     run.trials.loc[run.trials["seed"] == run.trials["seed"].max(), "key_stall_ms"] = stall_ms
-    assert fault_answer(run, run.faults[0]).caveats.count(FAILOVER_CAVEAT) == count
+    assert fault_topic(run, run.faults[0]).notes.count(FAILOVER_CAVEAT) == count

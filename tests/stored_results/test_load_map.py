@@ -9,7 +9,6 @@ import pandas as pd
 import pytest
 
 import consensus_bench
-from consensus_bench.report.study.verdicts import verdicts
 from tools.results import load_map
 
 EXAMPLE = tomllib.loads(load_map.STUDY.read_text(encoding="utf-8"))
@@ -48,6 +47,6 @@ def test_the_load_reverses_the_verdict_at_one_conflict_rate(tmp_path):
     """These points are off the map's grid, and have other seeds."""
     points = [{"rate": 15, "duration": 41}, {"rate": 600, "duration": 2.5}]
     settings = {"protocols": ["raft", "epaxos"], "runs": [21, 22], "warmup": 1, "jobs": 1, "out": tmp_path}
-    study = consensus_bench.study({"conflict": [4]}, points=points, **settings).run
-    claims = {rate: verdict.claim[:2] for (_, rate), verdict in verdicts(study).items()}
-    assert claims == {15: ("win", ("epaxos",)), 600: ("trade-off", ("epaxos",))}
+    study = consensus_bench.study({"conflict": [4]}, points=points, **settings)
+    claims = {each["where"]["rate"]: (each["kind"], each["winners"]) for each in study.winners}
+    assert claims == {15: ("win", ["epaxos"]), 600: ("trade-off", [])}

@@ -7,7 +7,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from consensus_bench.contract.output import check_output, images
+from consensus_bench.contract.output import RESULTS_CSV, check_output, images
 from consensus_bench.experiments.config.scenario import scenario_toml
 from consensus_bench.experiments.placement.proof import proven
 from consensus_bench.experiments.placement.ranking import Ranking
@@ -28,7 +28,7 @@ from consensus_bench.topology.placement import Deployment
 RAFT_PLAN: Final = "plan-raft.toml"
 """The scenario file of the best Raft deployment. It is written even if Raft is not among the compared protocols."""
 SYSTEM_PLANS: Final = {system: f"plan-{system}.toml" for system in SYSTEMS}
-_FILES: Final = ("plan.toml", RAFT_PLAN, *SYSTEM_PLANS.values(), "plan.json", "plan.html", *images("map"))
+_FILES: Final = ("plan.toml", RAFT_PLAN, *SYSTEM_PLANS.values(), "plan.json", "plan.html", RESULTS_CSV, *images("map"))
 
 
 class _PlanFolder(OutputFolder):

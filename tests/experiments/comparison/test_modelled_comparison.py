@@ -13,7 +13,9 @@ from consensus_bench.experiments.comparison import leader_crash
 from consensus_bench.experiments.comparison.best_sites import SiteSearch
 from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
 from consensus_bench.experiments.comparison.network_minimum import network_minima
-from consensus_bench.experiments.comparison.published_order import published_variants
+from consensus_bench.experiments.comparison.published_order import (
+    published_variants,
+)
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.comparison.scorecard import SAMPLES, scorecard_table
 from consensus_bench.experiments.comparison.workloads import alternatives, with_rotated_keys

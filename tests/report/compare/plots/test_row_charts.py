@@ -1,0 +1,102 @@
+"""The three charts that open a comparison's report have the scorecard's values, and show their uncertainty."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from statistics import median_low
+
+import known_runs as known
+import pytest
+from matplotlib.figure import Figure
+
+import consensus_bench
+from consensus_bench.report.common.pages.write import write_page
+from consensus_bench.report.compare.page.opening import opening
+from consensus_bench.report.compare.page.sections import sections
+from consensus_bench.report.compare.plots import row_charts
+from consensus_bench.report.compare.plots.figures import world
+from consensus_bench.report.compare.samples.latency_rows import conflict_levels
+from consensus_bench.report.compare.write import draw_panels
+from consensus_bench.report.document.blocks import figure_names
+from consensus_bench.report.memo import remembering
+from tools.live_browser import BROWSER, opened_tab
+
+REFERENCE = Path(__file__).parents[4] / "results/reference"
+
+
+@pytest.fixture(scope="module")
+def reference():
+    return consensus_bench.load(REFERENCE)
+
+
+def values(row, field="value"):
+    return [getattr(first, field) for first, *_ in row.cells.values()]
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@remembering()
+def test_the_charts_have_the_scores_and_their_uncertainty(reference):
+    scores = reference.scores
+    for row, key in zip(row_charts.latency(reference).rows, ("execute", "heavy_load", "hot_key"), strict=True):
+        assert values(row) == pytest.approx([*scores[f"{key}_mean_ms"]])
+
+    unbatched, alone, batched = row_charts.throughput(reference).rows
+    assert values(batched) == pytest.approx([*scores["max_throughput_best_ops"]], rel=0.01)
+    assert values(alone) == pytest.approx([48_000, 48_000, 89_000], rel=0.01)
+    for row, variant in ((unbatched, "unbatched"), (alone, "batched")):
+        search = reference.capacity.query(f"protocol == 'epaxos' and variant == '{variant}'").iloc[0]
+        assert (values(row, "low")[2], values(row, "high")[2]) == (search["low_ops"], search["high_ops"])
+
+    trials = values(row_charts.failover(reference).rows[0], "by_seed")
+    assert [median_low(own.values()) for own in trials] == pytest.approx([*scores["failover_surviving_sites_ms"]])
+
+    units = [reference.plot(name, Figure().subplots()).get_xlabel() for name in ("latency", "throughput", "failover")]
+    assert [label.split()[-1] for label in units] == ["ms", "ops/s", "s"]
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@pytest.mark.skipif(BROWSER is None, reason="Chromium is not installed")
+@remembering()
+def test_the_first_screen_has_three_charts_and_on_a_phone_one(reference, tmp_path):
+    drawn = draw_panels(reference, tmp_path, figure_names([opening(reference)]))
+    page = write_page(tmp_path, "Compared", sections(reference), drawn)
+    visible = "[...document.querySelectorAll('.card svg')].filter(e => e.getBoundingClientRect().bottom < 760).length"
+    with opened_tab(tmp_path / "profile") as tab:
+        for width, charts in ((1280, 3), (390, 1)):
+            tab.load(page.as_uri(), width)
+            assert tab.value(visible) == charts
+            assert tab.value("document.documentElement.scrollWidth") <= width
+
+
+@pytest.mark.slow
+def test_execution_orders_are_compared_only_on_equal_samples(reference):
+    levels = conflict_levels(reference).query("metric == 'execute'").set_index("conflict_percent")
+    rates = levels.index[~levels["protocol"].isin(reference.protocols)]
+    swept = reference.conflict.query("protocol == 'epaxos' and metric == 'execute'").set_index("conflict_percent")
+    assert [*rates] == [10, 50, 100]
+    assert [*levels.query("protocol == 'epaxos'")["count"][rates]] == [*swept["count"][rates]]
+
+
+@pytest.mark.slow
+def test_the_chart_of_one_kind_of_operation_omits_the_other_workloads():
+    writes = consensus_bench.load(REFERENCE)
+    writes.operation_kind = "write"
+    assert [row.label for row in row_charts.latency(writes).rows] == ["writes"]
+
+
+@pytest.mark.parametrize(("share", "is_shown"), [(0.2, False), (0.7, True)])
+def test_the_crashed_site_is_drawn_if_most_users_are_there(tmp_path, share, is_shown):
+    run = known.write(tmp_path, crashed_share=share)
+    assert any("crashed site" in row.label for row in row_charts.failover(run).rows) == is_shown
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("sites", "is_shown"), [("London,Paris,Zaragoza", True), ("eu-west-2:3", False)])
+def test_a_map_shows_the_surroundings_of_several_places(tmp_path, sites, is_shown):
+    settings = {"protocols": "raft", "rate": 10, "duration": 2, "runs": 1, "no_sweeps": True, "jobs": 1}
+    run = consensus_bench.load(consensus_bench.compare(sites=sites, **settings, out=tmp_path).folder)
+    west, east = world(run).axes[0].get_xlim()
+    assert -45 < west < -1 and 3 < east < 45
+    assert ("world" in draw_panels(run, tmp_path, ["world"])) == is_shown
