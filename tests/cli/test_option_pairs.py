@@ -28,10 +28,9 @@ Row = dict[str, Sample]
 CHEAP = {
     "lab.cpu_limit.cores": lambda: 1,
     "experiments.metrics.intervals.MIN_RUNS": 2,
-    "experiments.placement.simulate.TRIALS": 1,
+    "experiments.placement.trials.TRIALS": 1,
     "experiments.placement.simulate.CRASHES": 2,
-    "experiments.placement.system_downtime._TRIALS": 1,
-    "experiments.placement.failure_trials._ELECTION_TRIALS": 1,
+    "experiments.placement.trials.ELECTION_TRIALS": 1,
     "experiments.placement.steady_state._TAIL_SAMPLES": 10,
     "experiments.placement.steady_state._SAVED_SECONDS": 1,
     "experiments.placement.traffic._OPERATIONS": 10,

@@ -1,4 +1,4 @@
-"""Makes the tables of the closed-loop crash trials of ``compare``: each site's outage, and throughput over time."""
+"""Makes the tables of the crash trials in which clients retry: each site's outage, and throughput over time."""
 
 from __future__ import annotations
 
@@ -6,14 +6,13 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.experiments.comparison.crash_measures import ObservedCrash, timed_operations
+from consensus_bench.experiments.comparison.crash_trials import timed_operations
 from consensus_bench.experiments.comparison.leader_crash import BEFORE_S
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.metrics.latency import NS_PER_S, column, window_of
+from consensus_bench.experiments.metrics.latency import NS_PER_S, column
 from consensus_bench.experiments.runs.tables import ALL, Row
 from consensus_bench.folder.comparison import RECOVERIES
 from consensus_bench.folder.tables import Csv, Tables
-from consensus_bench.measure.impact import cost
 from consensus_bench.measure.outcome import FaultImpact, Finished
 from consensus_bench.measure.run import Run
 
@@ -35,20 +34,16 @@ def crash_tables(setup: Setup, finished: Finished) -> Tables:
     rows: list[Row] = []
     timelines: dict[str, list[list[int]]] = {}
     for run, result in finished:
-        if result.violated or run.row != _CRASHED_SITE:
+        if run.row != _CRASHED_SITE:
             continue
-        if result.numbers is None:  # the protocol raised an exception, perhaps because it cannot handle a crash
+        if result.error:  # perhaps the protocol cannot handle a crash
             rows += [(run.protocol, run.seed, site, math.inf, None, None, None) for site in (*setup.client_sites, ALL)]
-            continue
-
-        table = timed_operations(setup, result.operations)
-        observed = ObservedCrash.of(run, result.numbers)
-        impact = cost(observed, table, setup.client_sites)
-        if impact is None:
+        if (impact := result.impact) is None:
             continue
 
         rows += _crash_rows(run, impact)
-        counts = _responses_per_bin(table, impact.fault_ns, window_of(observed.settings).end_ns)
+        end_ns = round((impact.duration_s or run.settings.duration_s) * NS_PER_S)
+        counts = _responses_per_bin(timed_operations(setup, result.operations), impact.fault_ns, end_ns)
         timelines.setdefault(run.protocol, []).append(counts)
 
     return {"crash.csv": Csv(CRASH, rows), "crash_timeline.csv": Csv(CRASH_TIMELINE, _timeline_rows(timelines))}
@@ -56,10 +51,12 @@ def crash_tables(setup: Setup, finished: Finished) -> Tables:
 
 def _crash_rows(run: Run, impact: FaultImpact) -> Iterator[Row]:
     for site, outage in impact.outages.items():
-        downtime_ms = outage.unavailable_ms
-        if outage.ongoing and downtime_ms is not None:
-            downtime_ms = math.inf
-        yield run.protocol, run.seed, site, downtime_ms, outage.before_ms, outage.after_ms, impact.duration_s
+        if run.only_writes and outage.write_unavailable_ms is not None:
+            gap_ms = math.inf if outage.write_ongoing else outage.write_unavailable_ms
+            yield run.protocol, run.seed, site, gap_ms, outage.write_before_ms, outage.write_after_ms, impact.duration_s
+        else:
+            downtime_ms = math.inf if outage.ongoing and outage.unavailable_ms is not None else outage.unavailable_ms
+            yield run.protocol, run.seed, site, downtime_ms, outage.before_ms, outage.after_ms, impact.duration_s
 
 
 def _responses_per_bin(table: Table, crash_ns: int, end_ns: int) -> list[int]:

@@ -33,7 +33,7 @@ KIND: Final = "failover"
 """The value of ``kind`` in a failover scenario file."""
 DEFAULT_TRIALS: Final = 100
 SETTLE_S: Final = 2.0
-_PRECISION: Final = 10.0
+DEFAULT_PRECISION: Final = 10.0
 _FIRST_SEEDS: Final = tuple(range(1, MIN_RUNS + 1))
 _EARLY_AT_S: Final = 2.0
 _USUAL_END_S: Final = 10.0
@@ -117,7 +117,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
             help="Add trials until the confidence interval of each median downtime is within PERCENT of it, or "
             "within 100 ms, and while only the tails can separate two protocols. Busy clusters get fewer. "
             "With 0, no trials are added.",
-            default_text=f"{_PRECISION:g}; 0 with --runs or --limit",
+            default_text=f"{DEFAULT_PRECISION:g}; 0 with --runs or --limit",
             is_derived=True,
         ),
     ] = 0.0
@@ -160,7 +160,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         """
         implied: dict[str, Any] = {}
         if not (data.keys() & {"seeds", "seed"} or data.get("limits") or data.get("precision") == 0):
-            implied |= {"seeds": _FIRST_SEEDS, "precision": _PRECISION}
+            implied |= {"seeds": _FIRST_SEEDS, "precision": DEFAULT_PRECISION}
         if "duration" not in data:
             implied["settle"] = SETTLE_S
             if _starts_steady(data.get("warmup", cls().warmup), data.get("leader"), data.get("background")):
@@ -170,7 +170,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def without_flags(self, default: Self) -> Self:
         """Return the values that need no flag. An impossible value, such as no seeds, forces that flag to appear."""
         if self.precision and self.seeds == _FIRST_SEEDS:
-            found = replace(default, seeds=_FIRST_SEEDS, precision=_PRECISION)
+            found = replace(default, seeds=_FIRST_SEEDS, precision=DEFAULT_PRECISION)
         else:
             found = replace(default, seeds=())
         if not self.settle or self.duration != found.duration or self.workload.keys == "trace":
@@ -181,7 +181,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
     @property
     def most_trials(self) -> int:
         """The number of trials per protocol and fault at which ``precision`` gives up."""
-        wanted = round(DEFAULT_TRIALS * max(1, _PRECISION / self.precision) ** 2) if self.precision else 0
+        wanted = round(DEFAULT_TRIALS * max(1, DEFAULT_PRECISION / self.precision) ** 2) if self.precision else 0
         return max(len(self.seeds), min(wanted, MAX_RUNS))
 
     @classmethod

@@ -13,10 +13,11 @@ from consensus_bench.experiments.placement.limits import with_verdicts
 from consensus_bench.experiments.placement.ranking import Ranking
 from consensus_bench.experiments.placement.request import PlanRequest
 from consensus_bench.experiments.placement.role_effects import role_effects
-from consensus_bench.experiments.placement.simulate import tune_timeouts, validate
+from consensus_bench.experiments.placement.simulate import tune_timeouts
 from consensus_bench.experiments.placement.steady_state import kind_shares, saved_scenario, steady_state
 from consensus_bench.experiments.placement.system_downtime import Clients, system_downtimes, worst_region_loss
 from consensus_bench.experiments.placement.traffic import monthly_traffic, traffic_of
+from consensus_bench.experiments.placement.validation import validate
 from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.folder.plan.results import NamedProtocols, Plan, Validation
 from consensus_bench.folder.plan.system_settings import at_default
@@ -102,7 +103,6 @@ def _with_systems(lab: Lab, plan: Plan) -> Plan:
         plan.led,
         plan.settings,
         plan.profile,
-        fewer_trials=bool(plan.system),
         clients=clients,
     )
     plan = msgspec.structs.replace(plan, system_downtimes=downtimes)

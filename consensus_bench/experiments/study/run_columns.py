@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from consensus_bench.experiments.comparison.crash_measures import ObservedCrash
+from msgspec.structs import replace
+
 from consensus_bench.experiments.comparison.scorecard import POPULATION_COLUMNS, populations
 from consensus_bench.experiments.metrics.downtime import longest_outage_ms
 from consensus_bench.experiments.metrics.latency import column, fast_share, measured, window_of
@@ -12,11 +13,28 @@ from consensus_bench.experiments.runs.tables import ALL, BUSIEST, OF_REPLICA, bu
 from consensus_bench.measure.impact import trial_events
 from consensus_bench.measure.outcome import Numbers
 from consensus_bench.measure.run import Run
+from consensus_bench.simulation.faults.effects import Injected
+from consensus_bench.simulation.world_state import Settings
 
 if TYPE_CHECKING:
     from consensus_bench.experiments.metrics.latency import Table
 
 RUN_COLUMNS: Final = ("fast_share", "commits", *OF_REPLICA, *BUSIEST, *POPULATION_COLUMNS)
+
+
+class _Observed(NamedTuple):
+    """Implements ``ObservedRun`` for a stored result."""
+
+    settings: Settings
+    fault_log: list[Injected]
+    suspicions: list[tuple[int, int]]
+    elections: list[tuple[int, int]]
+    group_elections: list[tuple[int, int, int]]
+
+    @classmethod
+    def of(cls, run: Run, numbers: Numbers) -> _Observed:
+        settings = replace(run.settings, duration_s=numbers.duration_s or run.settings.duration_s)
+        return cls(settings, numbers.faults, numbers.suspicions, numbers.elections, numbers.group_elections)
 
 
 def cells_by_site(run: Run, numbers: Numbers, table: Table) -> dict[str, tuple[Any, ...]]:
@@ -38,7 +56,7 @@ def cells_by_site(run: Run, numbers: Numbers, table: Table) -> dict[str, tuple[A
 
 def outage_ms(run: Run, numbers: Numbers, table: Table) -> float:
     """Return the longest gap in the responses to all sites, as a scorecard shows it."""
-    return longest_outage_ms(table, trial_events(ObservedCrash.of(run, numbers), table, 0))
+    return longest_outage_ms(table, trial_events(_Observed.of(run, numbers), table, 0))
 
 
 def _of_all_sites(run: Run, numbers: Numbers, table: Table, replicas: dict[str, dict[str, Any]]) -> dict[str, Any]:

@@ -1,50 +1,70 @@
-"""A comparison's crash trials have a light load, and get more probes only while a tail is undecided."""
-
-from __future__ import annotations
+"""A comparison's crash trials have a light load, and grow in number only while an outcome is open."""
 
 from collections import Counter
 
 import pytest
+from msgspec.structs import replace
 
-from consensus_bench.experiments.comparison.crash_measures import CrashTrial
-from consensus_bench.experiments.comparison.crash_trials import CrashTrials
+from consensus_bench.experiments.comparison.crash_trials import plan_crashes
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.experiments.metrics.outage import Outage
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
+from consensus_bench.measure.outcome import FaultImpact, Outcome
+
+PRIVATE_KEYS, CRASHED_SITE, _ = RECOVERIES
+UNHARMED = Outage(0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)
 
 
-@pytest.mark.parametrize(("long_outages", "added"), [(1, {}), (4, {"raft": 38, "multi-paxos": 38}), (8, {})])
-def test_only_an_undecided_tail_gets_more_probes(long_outages, added, monkeypatch) -> None:
-    times = {"multi-paxos": [1800] * 75, "raft": [3400] * long_outages + [1800] * (75 - long_outages), "epaxos": [0]}
-    finished = [CrashTrial(name, 1, RECOVERIES[0], ms, ms) for name, own in times.items() for ms in own]
-    monkeypatch.setattr(CrashTrials, "finished", lambda _: finished)
-    trials = CrashTrials(prepare(make_scenario({})), None)
-    assert Counter(run.protocol for run in trials.add_probes()) == added
-    assert len({run.key for run in trials.runs}) == len(trials.runs)
+def counts(row, downtime_ms, stalls=lambda _run: True, **settings):
+    """Count each protocol's trials of ``row``, if they have these downtimes. All other outages last for 3 s."""
+
+    def modelled(run, _stop):
+        ms = downtime_ms(run) if run.row == row else 3000
+        held_ms = 1500 if stalls(run) else 0
+        outages = dict.fromkeys(run.sites, replace(UNHARMED, downtime_ms=ms, held_ms=held_ms, longest_wait_ms=held_ms))
+        elect_ms = None if run.protocol == "epaxos" else ms
+        return Outcome([], None, impact=FaultImpact(0, 1000, elect_ms, outages, {}, 1, 0, 0, fault_sites=run.sites[:1]))
+
+    finished = plan_crashes(prepare(make_scenario(settings)), Lab(Store(simulator=modelled)))()
+    assert len({run.key for run, _ in finished}) == len(finished)
+    return Counter(run.protocol for run, _ in finished if run.row == row)
 
 
-@pytest.mark.parametrize(("outages", "added"), [(0, 0), (1, 0), (2, 4), (7, 4), (8, 0), (9, 0)])
-def test_more_trials_decide_whether_most_crashes_cause_downtime(outages, added, monkeypatch) -> None:
-    """Of nine trials, the second and the eighth bound the median."""
-    times = [1500] * outages + [0] * (9 - outages)
-    finished = [CrashTrial("epaxos", 1, SURVIVING_SITES, ms, 1600, detect_ms=1500) for ms in times]
-    monkeypatch.setattr(CrashTrials, "finished", lambda _: finished)
-    trials = CrashTrials(prepare(make_scenario({"protocols": ["epaxos"]})), None)
-    assert [run.row for run in trials.add_probes()] == [SURVIVING_SITES] * added
+@pytest.mark.slow
+@pytest.mark.parametrize(("long_outages", "trials"), [(1, 75), (4, 200), (8, 75)])
+def test_only_an_undecided_tail_gets_more_probes(long_outages, trials) -> None:
+    def downtime_ms(run):
+        return 3400 if run.protocol == "raft" and run.seed <= long_outages else 1800
+
+    assert counts(PRIVATE_KEYS, downtime_ms) == {"raft": trials, "multi-paxos": trials, "epaxos": 9}
 
 
-@pytest.mark.parametrize(("conflict", "longest_wait_ms", "added"), [(2, 470, 4), (2, 1100, 0), (0, 470, 0)])
-def test_no_downtime_needs_a_crash_that_stops_a_shared_key(conflict, longest_wait_ms, added, monkeypatch) -> None:
-    finished = [CrashTrial("epaxos", 1, SURVIVING_SITES, 0, ms, detect_ms=1500) for ms in [20] * 8 + [longest_wait_ms]]
-    monkeypatch.setattr(CrashTrials, "finished", lambda _: finished)
-    setup = prepare(make_scenario({"protocols": ["epaxos"], "workload": {"conflict": conflict}}))
-    assert len(CrashTrials(setup, None).add_probes()) == added
+@pytest.mark.parametrize(("outages", "trials"), [(0, 9), (1, 9), (2, 19), (7, 19), (8, 9), (9, 9)])
+def test_more_trials_decide_whether_most_crashes_cause_downtime(outages, trials) -> None:
+    """Of nine trials, the second and the eighth bound the median. Later ones side with the majority."""
+
+    def downtime_ms(run):
+        return 1500 * (run.seed <= outages if run.seed <= 9 else outages > 4)
+
+    assert counts(SURVIVING_SITES, downtime_ms, protocols=["epaxos"]) == {"epaxos": trials}
 
 
-def test_three_trials_without_an_outage_decide_nothing(monkeypatch) -> None:
-    monkeypatch.setattr(CrashTrials, "finished", lambda _: [CrashTrial("epaxos", 1, SURVIVING_SITES, 0, 0)] * 3)
-    assert CrashTrials(prepare(make_scenario({"protocols": ["epaxos"], "seeds": 1})), None).add_probes()
+@pytest.mark.parametrize(("conflict", "stalls", "trials"), [(2, 0, 27), (2, 1, 9), (0, 0, 9)])
+def test_no_downtime_needs_a_crash_that_stops_a_shared_key(conflict, stalls, trials) -> None:
+    settings = {"protocols": ["epaxos"], "workload": {"conflict": conflict, "clients": 10}}
+    assert counts(SURVIVING_SITES, lambda _: 0, lambda run: run.seed <= stalls, **settings) == {"epaxos": trials}
+
+
+def test_three_trials_without_an_outage_decide_nothing() -> None:
+    assert counts(SURVIVING_SITES, lambda _: 0, protocols=["epaxos"], seeds=1) == {"epaxos": 9}
+
+
+def test_an_imprecise_median_at_the_crashed_site_gets_more_trials() -> None:
+    assert counts(CRASHED_SITE, lambda run: 3000 * (1 + run.seed % 2), protocols=["epaxos"]) == {"epaxos": 27}
 
 
 def test_large_values_and_slow_machines_do_not_overload_the_trials() -> None:

@@ -3,7 +3,7 @@
 import pytest
 from small import SITES
 
-from consensus_bench.experiments.comparison.crash_measures import measured_crash
+from consensus_bench.experiments.comparison.crash_trials import measured_crashes
 from consensus_bench.experiments.comparison.leader_crash import crash_config, crash_runs
 from consensus_bench.experiments.config.failover import Failover, prepare_failover
 from consensus_bench.experiments.config.resolve import prepare
@@ -12,7 +12,7 @@ from consensus_bench.experiments.failover.trial import probed_trials
 from consensus_bench.experiments.metrics.downtime import downtime_of, recovery
 from consensus_bench.experiments.runs.limits import Limit, verdicts
 from consensus_bench.folder.comparison import BY_PROTOCOL, RECOVERIES, SURVIVING_SITES, SURVIVING_TAIL
-from consensus_bench.measure.outcome import Outcome
+from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.trial import run_trial
 
 PRIVATE_KEYS, CRASHED_SITE, HOT_KEY = RECOVERIES
@@ -27,11 +27,8 @@ def runs_of(setup, metric):
     return [run for run in crash_runs(setup) if run.row == metric]
 
 
-def measured(setup, runs, folder):
-    with Checkpoints(folder, {}, "", Outcome) as parts:
-        for run in runs:
-            run_and_save(run, parts, lambda: False)
-        return [measured_crash(setup, run, parts.result(run.key), parts) for run in runs]
+def measured(setup, runs):
+    return measured_crashes(setup, Lab().outcomes(runs))
 
 
 @pytest.mark.parametrize(
@@ -71,9 +68,9 @@ def test_queued_clients_do_not_time_out_without_a_fault():
         pytest.param({"profile": {"receive_us": 2000}}, marks=pytest.mark.slow),
     ],
 )
-def test_nothing_that_delays_a_write_lets_the_crash_miss_it(settings, tmp_path):
+def test_nothing_that_delays_a_write_lets_the_crash_miss_it(settings):
     setup = setup_of("epaxos", sites=["us-east-2:3"], **settings)
-    for trial in measured(setup, runs_of(setup, HOT_KEY), tmp_path):
+    for trial in measured(setup, runs_of(setup, HOT_KEY)):
         assert 900 < trial.detect_ms < 3100 and trial.downtime_ms > 700
 
 
@@ -87,9 +84,9 @@ def test_nothing_that_delays_a_write_lets_the_crash_miss_it(settings, tmp_path):
         (CRASHED_SITE, {"workload": {"clients": 3}, "client_timeout_ms": 500, **ALONE}),
     ],
 )
-def test_each_seed_has_the_downtime_that_failover_measures(metric, settings, tmp_path):
+def test_each_seed_has_the_downtime_that_failover_measures(metric, settings):
     setup = setup_of("epaxos", **settings)
-    compared = [trial.downtime_ms for trial in measured(setup, runs_of(setup, metric), tmp_path)]
+    compared = [trial.downtime_ms for trial in measured(setup, runs_of(setup, metric))]
 
     expected = []
     given = Failover.with_implied({"protocols": ["epaxos"], "sites": SITES, "seeds": 3, **settings})

@@ -4,7 +4,6 @@ import math
 
 import pytest
 
-from consensus_bench.experiments.comparison.crash_measures import ObservedCrash
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.comparison.scorecard import populations
 from consensus_bench.experiments.config.resolve import prepare
@@ -12,16 +11,16 @@ from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.metrics.latency import column, window_of
 from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.measure.impact import cost
+from consensus_bench.measure.trial import run_trial
 
 
 @pytest.mark.slow
 def test_the_latency_after_a_crash_omits_a_last_attempt_at_the_crashed_replica():
     setup = prepare(make_scenario({"sites": ["eu-west-1:3"], "protocols": ["raft"]}))
     run = next(each for each in crash_runs(setup) if each.seed == 8)
-    result = measure(run)
+    result = run_trial(run)
     table = result.operations
-    impact = cost(ObservedCrash.of(run, result.numbers), table, setup.client_sites)
+    impact = result.impact
 
     is_late = column(table, "due_ns") > impact.fault_ns + 1.5e9
     assert column(table[is_late], "attempts").max() == 2

@@ -48,7 +48,7 @@ def plan(file):
     ids=["plan", "compare", "failover", "elections"],
 )
 def test_a_command_names_the_pair_and_both_values(command, caplog, monkeypatch):
-    monkeypatch.setattr(planning, "_write", lambda *_: None)
+    monkeypatch.setattr(planning, "_write_pages", lambda *_: None)
     command(table())
     [warning] = caplog.messages
     assert all(part in warning for part in ("elm", "oak", "154 ms", "60 ms", "consensus-bench topology"))
@@ -84,7 +84,7 @@ def line_with_a_high_row(both_ways):
 @pytest.mark.parametrize("both_ways", [False, True])
 @pytest.mark.parametrize(("user", "warns"), [("a1", True), ("e1", False)])
 def test_plan_warns_of_a_high_row_only_if_it_kept_a_candidate_out(both_ways, user, warns, monkeypatch):
-    monkeypatch.setattr(planning, "_write", lambda *_: None)
+    monkeypatch.setattr(planning, "_write_pages", lambda *_: None)
     file = line_with_a_high_row(both_ways)
     result = consensus_bench.plan([user], topology=file, replicas=3, protocols=["raft"], no_proof=True)
     assert not any("b1" in each.replicas for each in result.plan.rows)

@@ -7,7 +7,7 @@ from checking_helpers import slow_except
 from operation_tables import GET, PUT, operations
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.comparison.crash_measures import timed_operations
+from consensus_bench.experiments.comparison.crash_trials import timed_operations
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.config.command_line import command_line
 from consensus_bench.experiments.config.failover import prepare_failover
