@@ -1,7 +1,7 @@
-"""The benchmark experiments. Each expands a scenario into runs, executes them and writes the results to a folder.
+"""The benchmark experiments. Each is a function that asks the lab for runs, and returns its tables.
 
 Each kind has a package: comparison/, throughput/, failover/, elections/, study/ and, for ``plan``, placement/. They
-share config/ (settings), runs/ (execution) and metrics/ (statistics).
+share config/ (settings), runs/ (shared tables) and metrics/ (statistics).
 
 How a setting gets its value. api/scenarios.py drives steps 2 to 4:
 
@@ -14,11 +14,11 @@ How a setting gets its value. api/scenarios.py drives steps 2 to 4:
 5. config/resolve.py: ``prepare`` turns it into a ``Setup``, with the sites, the leader and each protocol's options.
 6. runs/job.py saves the resolved values as scenario.toml, whose table ``chosen`` lists those that nobody gave.
 
-One comparison (comparison/run.py):
+One comparison (``compare`` in comparison/run.py):
 
-1. config/run_list.py expands the ``Setup`` into a run per protocol and seed, each with the simulator's ``Settings``.
-   comparison/schedule.py adds the runs behind the scorecard's other rows.
-2. runs/runner.py executes them in a process pool. runs/checkpoints.py keeps each result, so that a command can resume.
-3. runs/measure.py simulates a run, checks its safety, and summarizes its operations with metrics/.
-4. comparison/table_writer.py and comparison/manifest_entries.py fill the folder, which is all that a report reads.
+1. config/run_list.py expands the ``Setup`` into a ``Run`` per protocol and seed. comparison/workloads.py adds the
+   variants behind the scorecard's other rows.
+2. The lab (../lab/lab.py) recalls each run's ``Outcome``, or has runs/measure.py simulate it and check its safety.
+3. comparison/results.py makes the tables and the manifest.
+4. ../lab/conduct.py writes them to the folder, which is all that a report reads.
 """

@@ -45,7 +45,8 @@ def setup_of(protocol: str, options: dict[str, Any] | None = None, **keys: Any) 
 def run(protocol: str, options: dict[str, Any] | None = None, seed: int = 1, **keys: Any) -> Outcome:
     setup = setup_of(protocol, options, **keys)
     world = _OpenWorld(plan_run(setup, "main", setup.entries[0], seed, None).settings)
-    return Outcome(setup, world, *run_and_check(world))
+    result = run_and_check(world)
+    return Outcome(setup, world, result, result.operations)
 
 
 def random_run(seed: int, protocol: str = "") -> Outcome:

@@ -18,10 +18,23 @@ BYTES_PER_OPERATION: Final = 400
 refusing a run that fits.
 """
 BYTES_PER_CLIENT: Final = 1000
+BYTES_PER_LINK: Final = 2500
+"""Memory per ordered pair of replicas, most of it for the link's random stream. One election of 91 takes 2,900."""
+
+
+def check_cluster(replicas: int, setting: str) -> None:
+    """Raise ``ConfigError`` if the links between the replicas alone are estimated to exceed the memory limit."""
+    needed = replicas * (replicas - 1) * BYTES_PER_LINK
+    if needed > (limit := memory_limit()):
+        raise ConfigError(
+            f"too large: {replicas:,} replicas need at least {needed / 1e9:,.1f} GB of memory, and the limit here is "
+            f"{limit / 1e9:,.1f} GB; reduce {setting}"
+        )
 
 
 def check_size(scenario: Scenario, geography: Geography) -> None:
     """Raise ``ConfigError`` if a run of ``scenario`` is estimated to exceed the memory limit."""
+    check_cluster(len(geography.replicas), "sites")
     limit = memory_limit()
     for settings, (in_flight, operations) in _run_sizes(scenario, geography).items():
         needed = in_flight * BYTES_PER_CLIENT + operations * BYTES_PER_OPERATION

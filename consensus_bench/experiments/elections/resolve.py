@@ -20,6 +20,7 @@ from consensus_bench.experiments.config.elections import (
     one_way_bounds,
 )
 from consensus_bench.experiments.config.input_names import without_copied_paths
+from consensus_bench.experiments.config.memory_limit import check_cluster
 from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.elections.trial import Trial
@@ -61,8 +62,10 @@ def prepare(e: Elections) -> Prepared:
         raise ConfigError(f"--election-timeout {as_pair(e.election_timeout)}: must be above 0")
     if e.timer_resolution_ms > e.election_timeout[1]:
         raise ConfigError(f"--timer-resolution {e.timer_resolution_ms:g}: must not exceed the election timeout")
+    check_cluster(e.servers or 0, "--replicas")
     sites, delay_ns, one_way, warnings = _delays(e)
     size = len(delay_ns)
+    check_cluster(size, "--sites")
     if size - e.down < size // 2 + 1:
         max_down = size - (size // 2 + 1)
         raise ConfigError(

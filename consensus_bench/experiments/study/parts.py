@@ -19,7 +19,7 @@ from consensus_bench.experiments.config.command_line import replay_command
 from consensus_bench.experiments.config.ignored import warn_of_tiny_timeouts
 from consensus_bench.experiments.config.input_names import Input
 from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.experiments.config.run_list import plan, plan_run
 from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.elections.run import elect_ns
@@ -39,6 +39,7 @@ from consensus_bench.experiments.runs.user_protocols import values_digest
 from consensus_bench.experiments.study.fault_latencies import latencies_by_site
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.study.run_columns import RUN_COLUMNS, cells_by_site, outage_ms
+from consensus_bench.experiments.table_kinds import TABLE_KINDS, TableKind
 from consensus_bench.experiments.throughput.estimate import PILOT_RATE
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
@@ -50,6 +51,7 @@ from consensus_bench.folder.failover import FAILOVER
 from consensus_bench.folder.study import FAULT_LATENCIES, TOLERATED_COLUMN, Values
 from consensus_bench.folder.throughput import CAUSE
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.pool import cancelled
 from consensus_bench.lab.store import Store
 from consensus_bench.measure.run import Run, digest
@@ -309,7 +311,49 @@ def _election_rows(label: str, prepared: Prepared, _store: Store) -> tuple[Rows,
     return [(label, prepared.seed, *found.values())], []
 
 
+# A ``TableKind``.
+
+
+def table_parts(setup: Setup) -> list[Part]:
+    """Plan a call of the kind's function for each protocol and seed."""
+    kind = TABLE_KINDS[setup.scenario.command]
+    parts = []
+    for seed in setup.scenario.seeds:
+        for entry in setup.entries:
+            scenario = single_run_scenario(setup, entry.label, seed)
+            single = msgspec.structs.replace(setup, scenario=scenario, entries=(entry,))
+            sample = plan_run(single, "main", entry, seed, None)
+            part = Part(
+                key=_key(entry.spec, scenario.identity(), portable(sample.settings, entry.label)),
+                protocol=entry.label,
+                seed=seed,
+                weight=sample.weight,
+                subject=single,
+                scenario=scenario,
+                rows=partial(_table_rows, kind, single),
+                command=partial(kind.command, scenario),
+                specs=(entry.spec, *scenario.processes),
+            )
+            parts.append(part)
+    return parts
+
+
+def _table_rows(kind: TableKind, setup: Setup, store: Store) -> tuple[Rows, Sequence[Check]]:
+    rows, finished = kind.experiment(setup, Lab(store))
+    return [tuple(row) for row in rows], [check for _, outcome in finished for check in outcome.checks]
+
+
 # All kinds.
+
+
+def parts_of(setup: Setup) -> list[Part]:
+    """Divide the experiment of one combination."""
+    dividers: dict[str, Callable[[Setup], list[Part]]] = {
+        Scenario.command: latency_parts,
+        failover.KIND: trial_parts,
+        throughput.KIND: search_parts,
+    }
+    return dividers.get(setup.scenario.command, table_parts)(setup)
 
 
 def shortened(part: Part) -> Part:
@@ -323,6 +367,8 @@ def shortened(part: Part) -> Part:
     if isinstance(subject, Search):
         settings = subject.settings(min(PILOT_RATE, subject.unbatched_leader_ops))
         subject = Run("main", part.protocol, part.seed, None, settings, settings.workload.rate * settings.duration_s)
+    if isinstance(subject, Setup):
+        subject = plan(subject)[0]
     assert isinstance(subject, Run)
     settings = subject.settings
     share = min(1.0, max(SAMPLE_OPERATIONS / subject.weight, 0.5 / settings.duration_s))
@@ -335,6 +381,7 @@ def shortened(part: Part) -> Part:
 def columns(kind: str) -> tuple[str, ...]:
     """Return the result columns for a kind of study."""
     of_other_kinds = {
+        **{name: each.columns for name, each in TABLE_KINDS.items()},
         ELECTIONS: ELECTION_COLUMNS,
         failover.KIND: (*FAILOVER, TOLERATED_COLUMN, SPREAD_COLUMN, *FAULT_LATENCIES),
         throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN, *_EVIDENCE_COLUMNS, *CAUSE),

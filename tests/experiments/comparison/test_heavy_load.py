@@ -49,7 +49,7 @@ def test_the_runs_differ_only_in_the_load_and_are_long_enough_for_a_p99():
     planned = {each.label: each.runs for each in _heavy_load(setup)}
     runs = [run for own in planned.values() for run in own]
     assert {run.settings.workload for run in runs} == {replace(setup.workload, rate=4000)}
-    assert find_deviations([run for run in plan(setup) if run.purpose == "main"], derived(HEAVY_LOAD, runs)) == []
+    assert find_deviations([run for run in plan(setup) if run.purpose == "main"], derived(runs)) == []
 
     measured_s = {label: run.settings.duration_s - run.settings.warmup_s for label, (run, *_) in planned.items()}
     assert 4000 * measured_s["epaxos"] == pytest.approx(6000)

@@ -23,7 +23,6 @@ from consensus_bench.experiments.metrics.by_kind import latencies_by_kind
 from consensus_bench.experiments.metrics.causes import Samples
 from consensus_bench.experiments.metrics.latency import window_of
 from consensus_bench.experiments.metrics.weighted import weighted_in_run
-from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.bounds import bounds_of
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.folder.comparison import BY_PROTOCOL, BY_SITE
@@ -78,7 +77,7 @@ def crash(run, at_ms):
 
 def modelled(run, _stop):
     if run.purpose in ("capacity", "load"):
-        return LIMITS[run.protocol](run), None
+        return LIMITS[run.protocol](run)
     numbers = replace(
         probe(150, cpu=0.25).numbers, elections=[] if run.protocol == "epaxos" else [(0, run.settings.first_leader)]
     )
@@ -109,7 +108,7 @@ def modelled(run, _stop):
 
 @pytest.mark.usefixtures("unedited_checkout")
 def test_every_table_has_the_values_of_the_formulas(monkeypatch, tmp_path, golden):
-    monkeypatch.setattr(measure, "measure", modelled)
+    monkeypatch.setattr("consensus_bench.measure.simulate.measure", modelled)
     monkeypatch.setattr(leader_crash, "_PROBES_PER_SEED", 5)
     setup = planned(protocols=["raft", "epaxos", SWIFT], duration=3, conflict_levels=[], out=str(tmp_path))
     shown = []

@@ -12,7 +12,7 @@ from consensus_bench.experiments.config.ignored import ignored_fields
 from consensus_bench.experiments.elections import backoff
 from consensus_bench.experiments.elections.backoff import Backoff
 from consensus_bench.experiments.elections.resolve import prepare, scenario_text
-from consensus_bench.folder.elections import Decision
+from consensus_bench.folder.elections import Decision, needing_more
 
 MS = 1_000_000
 DELAYS_NS = tuple(tuple(ms * MS for ms in row) for row in ((0, 20, 35), (20, 0, 50), (35, 50, 0)))
@@ -75,4 +75,4 @@ def test_the_summary_of_decisions():
         "runs": 200, "undecided": 1, "p50_ms": 100, "p90_ms": 180, "p99_ms": 198, "max_ms": None,
         "mean_ballots": (199 * 100 + 700) / 200, "p99_ballots": 198, "max_ballots": 700,
     }  # fmt: skip
-    assert [backoff.needing_more(decisions, ballots) for ballots in (190, 700)] == [10 / 200, 1 / 200]
+    assert [needing_more(decisions, ballots) for ballots in (190, 700)] == [10 / 200, 1 / 200]

@@ -27,4 +27,4 @@ def test_cores_are_the_lower_of_affinity_and_quota(files, cores, tmp_path, monke
         (tmp_path / name).write_text(text)
     monkeypatch.setattr(cpu_limit, "_CGROUP", tmp_path)
     monkeypatch.setattr(os, "sched_getaffinity", lambda _process: set(range(8)))
-    assert cpu_limit.usable_cores() == cores
+    assert cpu_limit.cores() == cores

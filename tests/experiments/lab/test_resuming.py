@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("unedited_checkout")]
 KINDS = {
     "compare": data_with(runs=2, conflict_levels="50,100", conflict_duration=1.5),
     "failover": data_with(runs=4, duration=None, warmup=None),
-    "throughput": data_with(profile={"execute_us": 20_000}, load_rates=[10]),
+    "throughput": data_with(profile={"execute_us": 1000}, load_rates=[]),
     "elections": {"trials": 200, "replicas": 3},
     "study": data_with(StudyOptions, vary=["clients=1,2"], jitter="lognormal:0.15", precision=7, runs=3, duration=0.6),
 }

@@ -62,11 +62,11 @@ def test_a_flat_curve_with_a_long_tail_gives_a_wide_range():
 
 @pytest.mark.parametrize("ms", [150, 1000])
 def test_probes_stay_short_far_from_the_target(ms):
-    assert max(map(seconds_of, search(lambda *_: ms).runs)) <= 8
+    assert max(seconds_of(run) for run, _ in search(lambda *_: ms).finished) <= 8
 
 
 def test_a_passing_fault_changes_no_probe():
-    assert search(lambda *_: 295, faults=["crash:C@1+0.2"]).runs == search(lambda *_: 295).runs
+    assert search(lambda *_: 295, faults=["crash:C@1+0.2"]).finished == search(lambda *_: 295).finished
 
 
 @pytest.mark.parametrize(("below_ms", "above_ms"), [(120, 25), (15, 500)])

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.config.throughput import make_throughput
-from consensus_bench.experiments.runs import measure
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS
@@ -118,7 +117,7 @@ def test_nobody_keeps_up_behind_a_full_link_although_the_lag_shows_later(link):
 @pytest.mark.parametrize("faults", [[], ["crash:A@0"]])
 def test_the_command_averages_its_seeds_and_sweeps_the_given_loads(faults, monkeypatch, tmp_path):
     models = {1: Model(limit_ops=2000), 2: Model(limit_ops=3001, lag_ops=2500)}
-    monkeypatch.setattr(measure, "measure", lambda run, _: (models[run.seed](run), None))
+    monkeypatch.setattr("consensus_bench.measure.simulate.measure", lambda run, _: models[run.seed](run))
     run_throughput(
         prepare(make_throughput(ROUND | {"seeds": 2, "load_rates": [100, 900], "faults": faults, "out": str(tmp_path)}))
     )
@@ -181,5 +180,7 @@ def test_a_busy_level_that_still_drains_its_first_backlog_warms_up_longer(served
         return replace(result, numbers=replace(result.numbers, backlog=backlog))
 
     [search] = searches(prepare(make_throughput(ROUND)))
-    warmups_s = {run.level: run.settings.warmup_s for run in Findings(search, draining).runs if run.purpose == "load"}
+    warmups_s = {
+        run.level: run.settings.warmup_s for run, _ in Findings(search, draining).finished if run.purpose == "load"
+    }
     assert warmups_s[5300] == factor * warmups_s[3100]  # 85 % and 50 % busy

@@ -1,0 +1,70 @@
+"""Kinds of experiment that consist of one function and one table (docs/architecture.md#a-kind-of-experiment)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from consensus_bench.experiments.config.command_line import command_line
+from consensus_bench.experiments.config.resolve import Setup, prepare
+from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.experiments.config.study import SETTINGS
+from consensus_bench.experiments.metrics.definition import Metric
+from consensus_bench.experiments.runs.job import Job, run_scenario
+from consensus_bench.experiments.runs.limits import Measurements
+from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, manifest_of
+from consensus_bench.experiments.runs.tables import check_tables, read_csv
+from consensus_bench.folder.tables import Csv, Results
+from consensus_bench.lab.lab import Lab, Notify
+from consensus_bench.measure.outcome import Finished
+
+
+class TableKind(NamedTuple):
+    """A kind whose table has the columns protocol and seed, followed by its ``metrics``."""
+
+    settings: type[Scenario]
+    """Its ``command`` names the kind and its table."""
+    experiment: Callable[[Setup, Lab], tuple[Iterable[Sequence[Any]], Finished]]
+    """Returns the rows, and the runs behind them. Those of one protocol and seed must not depend on the others."""
+    metrics: Mapping[str, Metric]
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        return ("protocol", "seed", *self.metrics)
+
+    @property
+    def file(self) -> str:
+        return f"{self.settings.command}.csv"
+
+    @property
+    def measurements(self) -> Measurements:
+        return Measurements(self.metrics, self._rows_in)
+
+    def plan(self, scenario: Scenario, where: str, notify: Notify) -> Job:
+        """Resolve ``scenario``."""
+        setup = prepare(scenario, where)
+        files = (self.file, "checks.json", SCENARIO_FILE)
+        labels = [entry.label for entry in setup.entries]
+        return Job(labels, lambda progress: run_scenario(self._results, setup, files, progress, notify))
+
+    def command(self, scenario: Scenario) -> str:
+        """Return the command line that repeats ``scenario``."""
+        return command_line(scenario, self.settings.command, self.settings())
+
+    def _results(self, setup: Setup, lab: Lab) -> Results:
+        rows, finished = self.experiment(setup, lab)
+        manifest = {"kind": self.settings.command, **manifest_of(setup, finished, self.command)}
+        return Results({self.file: Csv(self.columns, rows)} | check_tables(finished), manifest, len(finished))
+
+    def _rows_in(self, folder: Path) -> list[dict[str, str]]:
+        return [row | {"where": f"seed {row['seed']}"} for row in read_csv(folder / self.file)]
+
+
+TABLE_KINDS: Final[dict[str, TableKind]] = {}
+
+
+def add_kind(kind: TableKind) -> None:
+    """Let ``run``, ``load``, limits and studies know ``kind``."""
+    TABLE_KINDS[kind.settings.command] = kind
+    SETTINGS[kind.settings.command] = kind.settings
