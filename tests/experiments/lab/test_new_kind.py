@@ -18,8 +18,8 @@ from tools.results.pages import ROOT
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("unedited_checkout")]
 
 EXAMPLE = ROOT / "docs" / "examples" / "headroom.py"
-GIVEN = {"clients": None, "rate": 30, "runs": 2, "profile": {"base": "zero", "execute_us": 10_000}}
-"""The leader executes 100 ops/s, so it carries 60 but not 120."""
+GIVEN = {"workload": None, "rate": 30, "runs": 2, "options": {"raft": {"window": 4}}}
+"""A write takes 40 ms, so four in flight give 100 ops/s. The cluster carries 60, but not 120."""
 
 
 @pytest.fixture(autouse=True)
@@ -53,7 +53,7 @@ def test_it_resumes_in_workers_and_checks_a_limit(tmp_path):
 
 
 def test_a_study_maps_it_over_its_combinations(tmp_path):
-    settings = data_with(StudyOptions, **GIVEN, kind="headroom", vary=["profile.execute_us=10000,5000"])
+    settings = data_with(StudyOptions, **GIVEN, kind="headroom", vary=["raft.window=4,8"])
     result = run_experiment("study", None, settings | {"out": tmp_path, "jobs": 2, "limits": ["headroom_ops=100"]})
     table = pd.read_parquet(tmp_path / "results")
     assert table[["seed", "headroom_ops"]].to_numpy().tolist() == [[1, 60], [2, 60], [1, 120], [2, 120]]
