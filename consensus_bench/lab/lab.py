@@ -169,9 +169,9 @@ class Lab:
             while not first.is_finished:
                 call = self.workers.finish_one(self.store, first)
                 self._count(call)
-                self._report()
                 if call in own:
                     yield call
+                self._report()
 
     def _count(self, call: Call) -> None:
         call.is_finished = True
