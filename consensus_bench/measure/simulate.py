@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from consensus_bench.experiments.failover.retry_waits import with_retry_waits
 from consensus_bench.experiments.runs.measure import collector_paused, measure
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.retry_waits import with_retry_waits
 from consensus_bench.measure.run import Run
 from consensus_bench.measure.trial import run_trial
 

@@ -10,7 +10,6 @@ from msgspec.structs import astuple, replace
 from operation_tables import GET, MS, every, joined, operations
 
 from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.failover.ending import Ending, is_cut_short
 from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
 from consensus_bench.experiments.failover.run import failover
 from consensus_bench.experiments.failover.tables import failover_tables, rows_of_trial
@@ -23,6 +22,7 @@ from consensus_bench.folder.failover import FAILOVER, OF_WRITES
 from consensus_bench.folder.tables import write_tables
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.store import Store
+from consensus_bench.measure.ending import Ending, is_cut_short
 from consensus_bench.measure.impact import cost
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
