@@ -2,6 +2,7 @@
 
 from itertools import groupby
 from math import inf
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -9,7 +10,7 @@ from model_system import FOUR_SITES, ROUND, Model, probe, run_line
 from msgspec.structs import replace
 from operation_tables import GET, MS, PUT, every, joined, operations
 
-from consensus_bench.experiments.comparison import leader_crash
+from consensus_bench.experiments.comparison import crash_trials, leader_crash
 from consensus_bench.experiments.comparison.best_sites import SiteSearch
 from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
 from consensus_bench.experiments.comparison.network_minimum import network_minima
@@ -27,6 +28,7 @@ from consensus_bench.experiments.runs.bounds import bounds_of
 from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.folder.comparison import BY_PROTOCOL, BY_SITE
 from consensus_bench.folder.tables import Csv, write_tables
+from consensus_bench.measure.impact import cost
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.workload import HOT_KEY, OPEN_LOOP_PRIVATE_KEYS
@@ -81,7 +83,7 @@ def modelled(run, _stop):
     numbers = replace(
         probe(150, cpu=0.25).numbers, elections=[] if run.protocol == "epaxos" else [(0, run.settings.first_leader)]
     )
-    if run.purpose == "crash":
+    if run.purpose == "trial":
         at_ns = run.settings.faults[0].time_ns("at")
         table = joined(*crash(run, at_ns / MS))
         faults = [Injected(at_ns, 10**12, "crash", "A", TOOK_EFFECT, "")]
@@ -93,22 +95,26 @@ def modelled(run, _stop):
             suspicions=[(at_ns + 800 * MS, 1)],
             duration_s=at_ns / 1e9 + 2.9,
         )
-    else:
-        table = joined(*steady_load(run))
-        window = window_of(run.settings)
-        found = latencies_by_kind(table, window)
-        by_share = {
-            name: weighted_in_run(table, window, name, run.shares)
-            for name in ("commit", "execute")
-            if run.purpose != "main"
-        }
-        numbers = replace(numbers, commit=found["commit"], execute=found["execute"], by_share=by_share)
+        settings = replace(run.settings, duration_s=numbers.duration_s)
+        world = SimpleNamespace(settings=settings, fault_log=faults, elections=elections, suspicions=numbers.suspicions)
+        return Outcome([Check("agreement", "holds", 1)], numbers, impact=cost(world, table, run.sites), source=table)
+    table = joined(*steady_load(run))
+    window = window_of(run.settings)
+    found = latencies_by_kind(table, window)
+    by_share = {
+        name: weighted_in_run(table, window, name, run.shares)
+        for name in ("commit", "execute")
+        if run.purpose != "main"
+    }
+    numbers = replace(numbers, commit=found["commit"], execute=found["execute"], by_share=by_share)
     return Outcome([Check("agreement", "holds", 1)], numbers, source=table)
 
 
 @pytest.mark.usefixtures("unedited_checkout")
 def test_every_table_has_the_values_of_the_formulas(monkeypatch, tmp_path, golden):
     monkeypatch.setattr("consensus_bench.measure.simulate.measure", modelled)
+    monkeypatch.setattr("consensus_bench.measure.simulate.run_trial", modelled)
+    monkeypatch.setattr(crash_trials, "PRECISION", crash_trials.PRECISION._replace(growth=1))
     monkeypatch.setattr(leader_crash, "_PROBES_PER_SEED", 5)
     setup = planned(protocols=["raft", "epaxos", SWIFT], duration=3, conflict_levels=[], out=str(tmp_path))
     shown = []
@@ -229,7 +235,7 @@ def test_the_p95_of_the_downtime_needs_20_trials(trials, longest, p95, cause, tm
         SAMPLES,
         [("raft", seed, "failover_other_sites_ms", ms) for seed, ms in enumerate(times, 1)],
     )
-    run = leader_crash.crash_runs(setup)[0]
+    run = replace(leader_crash.crash_runs(setup)[0], purpose="crash")
     finished = [(run, Outcome([Check("agreement", "not decided", 1)], None))]
     write_tables(tmp_path, {"scorecard.csv": scorecard_table(setup, finished, [], [], samples.records())})
     [row] = read_csv(tmp_path / "scorecard.csv")

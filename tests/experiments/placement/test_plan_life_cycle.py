@@ -33,13 +33,13 @@ def test_only_the_same_plan_may_use_its_folder(changes, tmp_path):
     with pytest.raises(ConfigError, match=f"differs in .*{next(iter(changes))}"):
         planned(out=tmp_path, **changes)
     assert contents(tmp_path) == before
+    assert contents(planned(out=tmp_path).folder) == before
 
 
 def test_a_plan_without_a_manifest_opens_and_is_kept(tmp_path):
-    scores = planned(out=tmp_path).scores
-    assert planned(out=tmp_path).scores.equals(scores)
+    scores = consensus_bench.load(planned(out=tmp_path).folder).scores
     (tmp_path / "manifest.json").unlink()
-    assert len(consensus_bench.load(tmp_path).scores) == len(scores)
+    assert consensus_bench.load(tmp_path).scores.equals(scores)
     with pytest.raises(ConfigError, match="choose another folder"):
         planned(users=["B"], out=tmp_path)
 
