@@ -8,7 +8,8 @@ How a setting gets its value. api/scenarios.py drives steps 2 to 4:
 1. config/fields.py: a field of a ``Config``, such as ``Scenario``, declares the default. A kind may change it.
 2. A scenario file overrides that. ``migrations`` first converts it to the current format.
    config/chosen.py removes what a command once chose by itself, if it must be chosen again.
-3. Flags or keywords override the file, once ``Config.stored`` has given them the same form.
+3. Flags or keywords override the file, once ``Config.stored`` has given them the same form. The result is ``Given``,
+   which config/command_line.py prints as the recorded command.
 4. The command chooses what is still open: ``Config.with_implied`` adds values such as the number of trials, and
    config/run_lengths.py sizes the runs. ``Config.of`` validates the result.
 5. config/resolve.py: ``prepare`` turns it into a ``Setup``, with the sites, the leader and each protocol's options.

@@ -5,7 +5,7 @@ The choices follow from the scenario alone. A command and a study's row with the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 
 from msgspec.structs import replace
@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.comparison.quiet_sites import operations_for_limits, samples_for_quiet_sites
 from consensus_bench.experiments.config.chosen import chosen_values, states_load
 from consensus_bench.experiments.config.default_rate import default_rate
+from consensus_bench.experiments.config.fields import Given
 from consensus_bench.experiments.config.resolve import Outline, outline_of
 from consensus_bench.experiments.config.run_lengths import chosen_lengths
 from consensus_bench.experiments.config.scenario import Scenario, merged
@@ -29,21 +30,21 @@ class Choices(NamedTuple):
     """What limits raise further. Limits are not saved, so a saved scenario states these values as if given."""
 
 
-def completed(kind: type[_S], given: Mapping[str, Any], where: str = "") -> _S:
+def completed(kind: type[_S], given: Given, where: str = "") -> _S:
     """Return the scenario that a command runs with the ``given`` settings."""
     usual, for_limits = choices(kind.of(kind.with_implied(given), where), given, where)
     scenario = kind.of(merged(kind.with_implied(given), usual | for_limits), where)
-    return replace(scenario, chosen=chosen_values(scenario, {**given, **for_limits}))
+    return replace(scenario, chosen=chosen_values(scenario, {**given, **for_limits}), given=given)
 
 
-def with_default_load(kind: type[Scenario], given: Mapping[str, Any], where: str = "") -> dict[str, Any]:
+def with_default_load(kind: type[Scenario], given: Given, where: str = "") -> dict[str, Any]:
     """Add only the default rate to the ``given`` settings, for runs whose lengths follow other rules."""
     usual, _ = choices(kind.of(given, where), given, where)
     return merged(given, {"workload": usual["workload"]}) if "workload" in usual else dict(given)
 
 
 def choices(
-    scenario: Scenario, given: Mapping[str, Any], where: str = "", load: Callable[..., Topology] = load_topology
+    scenario: Scenario, given: Given, where: str = "", load: Callable[..., Topology] = load_topology
 ) -> Choices:
     """Choose the settings of ``scenario`` that are not ``given``. ``where`` prefixes error messages."""
     outline = outline_of(scenario, where, load)
@@ -58,7 +59,7 @@ def choices(
     return Choices(usual, {key: value for key, value in needed.items() if value != usual.get(key)})
 
 
-def _sizes(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> dict[str, Any]:
+def _sizes(scenario: Scenario, given: Given, outline: Outline) -> dict[str, Any]:
     lengths = chosen_lengths(scenario, given, outline, operations_for_limits(scenario, outline))
     if "least_samples" in given:
         return lengths

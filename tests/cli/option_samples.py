@@ -94,6 +94,7 @@ SHARED: dict[str, list[Sample]] = {
     "--rate": [None, "20"],
     "--conflict": [None, "100"],
     "--zipf-constant": [None, "1.2"],
+    "--least-samples": [None, "5"],
     "--read-percent": [None, "50"],
     "--read-by": [None, "lease"],
     "--election-timeout": [None, "800,1600"],
@@ -321,7 +322,7 @@ MODES = {
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --process --route --read-by --witnesses --learners "
-        "--preferred-leaders --zipf-constant --locality",
+        "--preferred-leaders --zipf-constant --locality --least-samples",
     ),
     "elections": Mode(
         "elections",

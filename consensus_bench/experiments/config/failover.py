@@ -167,17 +167,6 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
                 implied["at"] = _EARLY_AT_S
         return {**implied, **data}
 
-    def without_flags(self, default: Self) -> Self:
-        """Return the values that need no flag. An impossible value, such as no seeds, forces that flag to appear."""
-        if self.precision and self.seeds == _FIRST_SEEDS:
-            found = replace(default, seeds=_FIRST_SEEDS, precision=DEFAULT_PRECISION)
-        else:
-            found = replace(default, seeds=())
-        if not self.settle or self.duration != found.duration or self.workload.keys == "trace":
-            return replace(found, duration=0.0)
-        is_steady = _starts_steady(self.warmup, self.leader, self.background)
-        return replace(found, settle=SETTLE_S, at=_EARLY_AT_S if is_steady else found.at)
-
     @property
     def most_trials(self) -> int:
         """The number of trials per protocol and fault at which ``precision`` gives up."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from operator import attrgetter
-from typing import Any, ClassVar, Final, Literal, NamedTuple, Self, get_args, get_origin, get_type_hints
+from typing import Any, ClassVar, Final, Literal, NamedTuple, Self, TypeAlias, get_args, get_origin, get_type_hints
 
 import msgspec
 from msgspec.structs import replace
@@ -122,6 +122,12 @@ class Setting(msgspec.Struct, frozen=True, eq=False):
             return [f"{key}={self.show(item)}" for key, item in value.items()]
         return [*map(self.show, value)] if self.repeated else [self.show(value)]
 
+    def flags(self, value: Any) -> list[str]:
+        """Return the arguments that give ``value``."""
+        if self.repeated:
+            return [word for item in self.words(value) for word in (self.flag, item)]
+        return [self.flag, *self.words(value)]
+
     def parsed(self, name: str, value: Any) -> Any:
         if self.repeated and isinstance(value, str):
             value = [value]
@@ -146,6 +152,10 @@ class Setting(msgspec.Struct, frozen=True, eq=False):
 
 class _UnknownKey(ConfigError, TypeError):
     """An unknown setting. It is also a ``TypeError``, which Python raises for an unknown keyword."""
+
+
+Given: TypeAlias = Mapping[str, Any]
+"""Only what the user stated: the scenario file, the flags and the keywords, merged and in their stored form."""
 
 
 class Flags(dict[str, Any]):
@@ -213,10 +223,6 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         """Add what the command itself chooses if neither the file nor the flags in ``data`` do."""
         return data
 
-    def without_flags(self, default: Self) -> Self:
-        """Return the values that need no flag when the command repeats these settings, given ``with_implied``."""
-        return default
-
     @classmethod
     def of(cls, data: Mapping[str, Any], where: str = "") -> Self:
         """Build and validate the settings from ``data`` in its stored form. ``where`` prefixes every error message."""
@@ -241,7 +247,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
             if line := removal(key):
                 raise ConfigError(line)
         for key, value in values.items():
-            if key not in cls.__struct_fields__:
+            if key not in cls.__struct_fields__ or key == "given":  # only a command fills that field
                 hint = did_you_mean(key, cls._known_names(), f"; see `consensus-bench {cls.command} --help`")
                 raise _UnknownKey(f"key '{key}' is unknown{hint}")
             if (setting := cls.setting(key)) and setting.choices:
@@ -286,10 +292,13 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         """Return all settings as plain data, from which the method ``of`` rebuilds them."""
         return self.identity() | {each.key: value for each, value in self._values() if not each.affects_results}
 
-    def command_line(self, command: str = "", default: Self | None = None, **special: Sequence[str]) -> str:
+    def command_line(
+        self, command: str = "", default: Self | None = None, shown: Mapping[str, bool] = {}, **special: Sequence[str]
+    ) -> str:
         """Return the command that reproduces the results, with a flag for each setting that differs from ``default``.
 
-        ``special`` has the arguments for settings that need more than their own flag.
+        ``shown`` decides for some settings whatever their value. ``special`` has the arguments for settings that need
+        more than their own flag.
         """
         single = []
         lists = []
@@ -297,9 +306,9 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
             if each.key in special or not each.affects_results:
                 continue
             if each.repeated:
-                lists += [word for item in each.words(value) for word in (each.flag, item)]
-            elif value != getattr(default, each.key, each.default):
-                single += [each.flag, *each.words(value)]
+                lists += each.flags(value)
+            elif shown.get(each.key, value != getattr(default, each.key, each.default)):
+                single += each.flags(value)
         others = [word for words in special.values() for word in words]
         return quoted("consensus-bench", command or self.command, *single, *others, *lists)
 

@@ -111,7 +111,7 @@ def single_run_scenario(setup: Setup, label: str, seed: int) -> Scenario:
     entry = scenario.protocols[[entry.label for entry in setup.entries].index(label)]
     options = {name: table for name, table in scenario.options.items() if name in (label, "*")}
     return msgspec.structs.replace(
-        scenario, protocols=(entry,), seeds=(seed,), options=options, conflict_levels=(), precision=0.0
+        scenario, protocols=(entry,), seeds=(seed,), options=options, conflict_levels=(), precision=0.0, given=None
     )
 
 

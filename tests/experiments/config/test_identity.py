@@ -87,7 +87,7 @@ def saved_and_read(identity, folder):
 @pytest.mark.parametrize("kind", VALUES)
 def test_the_property_test_covers_every_setting(kind):
     inherited = set() if kind is Scenario else set(VALUES[Scenario])
-    assert set(kind.__struct_fields__) - {"jobs", "out", "limits", "chosen"} <= set(VALUES[kind]) | inherited
+    assert set(kind.__struct_fields__) - {"jobs", "out", "limits", "chosen", "given"} <= set(VALUES[kind]) | inherited
 
 
 def case(*arguments):

@@ -123,6 +123,7 @@ def test_the_saved_scenario_and_the_recorded_command_give_the_same_setup(roles, 
     (tmp_path / "compare.toml").write_text(scenario_toml(setup.scenario.identity()), encoding="utf-8")
     words = shlex.split(command_line(setup.scenario))[2:]
     flags = {flag[2:].replace("-", "_"): value for flag, value in zip(words[::2], words[1::2], strict=True)}
+    flags |= {name: float(flags[name]) for name in ("duration", "warmup")}
     for again in (prepare(load_scenario(tmp_path / "compare.toml")), setup_of(**flags)):
         assert (again.scenario, again.entries, again.geography) == (setup.scenario, setup.entries, setup.geography)
 

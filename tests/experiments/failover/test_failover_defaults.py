@@ -25,11 +25,11 @@ SMALL = {"sites": "Virginia,Ohio,Oregon", "protocols": ["raft", "epaxos"], "rate
         ({"runs": 3}, (3, 0, 2, 2), ["--runs", "3"]),
         ({"runs": 100}, (100, 0, 2, 2), ["--runs", "100"]),
         ({"seed": 7}, (1, 0, 2, 2), ["--seed", "7"]),
-        ({"precision": 0}, (100, 0, 2, 2), ["--runs", "100"]),
+        ({"precision": 0}, (100, 0, 2, 2), ["--precision", "0"]),
         ({"precision": 5}, (10, 5, 2, 2), ["--precision", "5"]),
-        ({"limits": ["downtime_ms=5000"]}, (100, 0, 2, 2), ["--runs", "100"]),
+        ({"limits": ["downtime_ms=5000"]}, (100, 0, 2, 2), ["--limit", "downtime_ms=5000"]),
         ({"duration": 20}, (10, 10, 0, 5), ["--duration", "20"]),
-        ({"settle": 0}, (10, 10, 0, 2), ["--duration", "20", "--at", "2"]),
+        ({"settle": 0}, (10, 10, 0, 2), ["--settle", "0"]),
         ({"at": 5}, (10, 10, 2, 5), ["--at", "5"]),
         ({"warmup": 3}, (10, 10, 2, 5), ["--warmup", "3"]),
         ({"leader": "none"}, (10, 10, 2, 5), ["--leader", "none"]),
@@ -38,8 +38,8 @@ SMALL = {"sites": "Virginia,Ohio,Oregon", "protocols": ["raft", "epaxos"], "rate
 def test_what_is_given_is_fixed_and_the_recorded_command_repeats_it(given, expected, flags) -> None:
     scenario = Source({}).settings(Failover, given)
     assert (len(scenario.seeds), scenario.precision, scenario.settle, scenario.at) == expected
-    command = command_line(scenario, "failover", Failover()).replace(" --clients 4", "")
-    assert command.split()[2:] == [*flags, "--fault", f"crash:leader@{scenario.at:g}"]
+    command = command_line(scenario, "failover", Failover())
+    assert command.split()[2:] == flags
     assert Source(scenario.as_data()).settings(Failover, {}) == scenario
 
 
