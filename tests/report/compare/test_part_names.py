@@ -35,9 +35,10 @@ def test_a_wait_is_blamed_on_conflicts_only_if_nothing_else_can_cause_it(tmp_pat
 
 @pytest.mark.slow
 @pytest.mark.parametrize("chart", ["causes", "breakdown"])
-def test_the_exported_rows_have_the_labels_of_the_legend(tmp_path, chart):
+def test_the_exported_rows_have_the_labels_of_the_legend_or_the_bars(tmp_path, chart):
     figure = Figure()
     with remembering():
         CHARTS[chart].draw(figure.subplots(), known.write(tmp_path))
     _, labels = figure.axes[0].get_legend_handles_labels()
-    assert {*chart_data(figure)["line"]} == {*labels} >= {"quorum and trip to leader"}
+    in_bars = {text.get_text() for text in figure.axes[0].texts}
+    assert {"other waits"} <= {*labels} < {*chart_data(figure)["line"]} <= {*labels, *in_bars}
