@@ -72,15 +72,6 @@ def weaker(tolerates: Mapping[str, int]) -> list[str]:
     return [protocol for protocol, failures in tolerates.items() if failures < max(tolerates.values())]
 
 
-def with_tolerance(sentence: str, protocols: Sequence[str], where: str = "") -> str:
-    """Add to a ranking that ``protocols``, if there are any, tolerate fewer failures than their rivals."""
-    if not protocols:
-        return sentence
-    names = joined(map(display_name, protocols))
-    verb = "tolerates" if len(protocols) == 1 else "tolerate"
-    return f"{sentence.removesuffix('.')}, but {names} {verb} fewer failures{where}."
-
-
 def not_recovering(causes: Mapping[str, str], where: str = "") -> list[str]:
     """Return a sentence for each distinct one of ``causes``, which are by protocol."""
     return [f"{clause}." for clause in not_recovering_clauses(causes, where)]
