@@ -64,7 +64,10 @@ def ending_of(
 
     cycle_ns = max(cycles_ns.values(), default=0)
     rate = settings.workload.rate
-    state = end_state(rows, before, after, longest_rtt_ms(settings), open_loop=rate > 0, cycle_ns=cycle_ns)
+    down_ms = max(max(outages[site].downtime_ms or 0, outages[site].write_downtime_ms or 0) for site in sites)
+    down_ns = 0 if cycle_ns else round(down_ms * NS_PER_MS)  # each cycle has its own outage
+    rtt_ms = longest_rtt_ms(settings)
+    state = end_state(rows, before, after, rtt_ms, open_loop=rate > 0, cycle_ns=cycle_ns, down_ns=down_ns)
     if state != "backlogged":
         return Ending(state)
 

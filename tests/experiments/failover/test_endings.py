@@ -87,6 +87,20 @@ def test_a_recurring_fault_is_judged_by_whole_cycles(fault: str, duration_s: int
     assert ending_of(rows, [measured(rows)], settings, log, FAULT).state == expected
 
 
+@pytest.mark.parametrize(
+    ("end_ms", "growth", "expected"),
+    [(7200, 0, "unsettled"), (7600, 0, "unsettled"), (8200, 0, "recovered"), (11_000, 0.5, "backlogged")],
+)
+def test_the_wait_for_a_client_timeout_is_no_growing_backlog(end_ms: int, growth: float, expected: str) -> None:
+    waiting = [(at, at + 3000) for at in range(4000, 7000, 20)]
+    resumed = [(at, at + 100 + int(growth * (at - 7000))) for at in range(7000, end_ms, 20)]
+    rows = table(steady(100, 0, 4000) + waiting + resumed)
+    window = Window(0, end_ms * MS)
+    found = with_downtimes(outage(rows, window, FAULT), rows, TrialEvents(window, FAULT, [FAULT], []))
+    settings = loaded_settings("epaxos", ["crash:p0@4"], duration_s=end_ms / 1000, workload=Workload(rate=50.0))
+    assert (found.downtime_ms, ending_of(rows, [found], settings, [], FAULT).state) == (3000, expected)
+
+
 def test_the_latency_afterwards_excludes_a_draining_backlog() -> None:
     draining = [(at, at + 100 + max(0, 16_000 - at) // 6) for at in range(4000, 20_000, 10)]
     rows = table(steady(100, 0, 4000) + draining)
