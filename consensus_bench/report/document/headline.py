@@ -54,7 +54,7 @@ class _Quantity(NamedTuple):
         if math.isnan(estimate.value):
             return "unknown"
         if self.row.between == " of ":
-            return cell(self.row, protocol)
+            return f"{cell(self.row, protocol)} {self.measure.name}"
         if estimate.value in self.measure.words:
             return _SPOKEN.get(estimate.value, self.measure.words[estimate.value])
         return with_unit(self.measure, estimate)
@@ -223,8 +223,8 @@ def _quote(quantity: _Quantity) -> str:
     values = _each(groups)
     if len(groups) == 1 and len(quantity.row.cells) > 1:
         values = f"{next(iter(groups))} for {'both' if len(quantity.row.cells) == 2 else 'all'}"
-    if quantity.row.between == " of ":  # its phrase says which trials are counted
-        return f"the {quantity.subject} is {values}"
+    if quantity.row.between == " of ":  # the noun of a count is the event that it counts
+        return f"{quantity.subject} in {values}"
     return quantity.under_condition(f"the {quantity.noun} is {values}")
 
 

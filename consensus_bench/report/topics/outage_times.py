@@ -101,15 +101,15 @@ def doubted(row: Row, protocol: str, why: str, *, low: float = math.inf, high: f
     return replace(row, cells={**row.cells, protocol: (first.doubted(why, low=low, high=high), *rest)})
 
 
-def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, label: str, which: str = "") -> Row:
-    """Count the trials that ``is_counted`` marks, as in "8 of 75". The headline quotes it if ``which`` names them."""
+def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, label: str, event: str = "") -> Row:
+    """Count the trials that ``is_counted`` marks, as in "8 of 75". The headline quotes an ``event``: "a key stops"."""
     cells = {
         name: (exact(own["is_counted"].sum()), exact(len(own)))
         for name, own in by_protocol(trials.assign(is_counted=is_counted), manifest).items()
     }
-    counted = replace(COUNT, key=f"{key}_trials", noun=f"count of trials {which}")
+    counted = replace(COUNT, key=f"{key}_trials", noun=event)
     measures = (counted, replace(COUNT, key=f"{key}_of_trials"))
-    return Row(condition="", label=label, measures=measures, cells=cells, between=" of ", is_quoted=bool(which))
+    return Row(condition="", label=label, measures=measures, cells=cells, between=" of ", is_quoted=bool(event))
 
 
 def has_any(row: Row) -> bool:
@@ -120,7 +120,7 @@ def has_any(row: Row) -> bool:
 def explained(row: Row, trials: Frame, manifest: Manifest, column: str) -> Row:
     """Add the parts of the median, and count the trials for which it does not speak."""
     times = trials[column]
-    has_outage = count_row(trials, times > 0, manifest, "outage", "trials with an outage", "with an outage")
+    has_outage = count_row(trials, times > 0, manifest, "outage", "trials with an outage", "there is an outage")
     at_times = [name for name, (some, of) in has_outage.cells.items() if _RARELY <= some.value / of.value <= _USUALLY]
     for name in at_times:
         mean_ms = times[trials["protocol"] == name].mean()
@@ -134,15 +134,15 @@ def explained(row: Row, trials: Frame, manifest: Manifest, column: str) -> Row:
 
 
 def _long_outages(row: Row, trials: Frame, manifest: Manifest, column: str) -> Iterator[Row]:
-    """Count the long outages if they differ significantly between similar medians. They can break a tie at the top."""
-    times = {name: [*cell[0].by_seed.values()] for name, cell in row.cells.items()}
+    """Count the outages beyond a rival's p95, if they are significantly more. They can break a tie at the top."""
+    times = {name: [*own[column].dropna()] for name, own in by_protocol(trials, manifest).items()}
     tails = [tail for tail in unequal_tails(times) if tail.is_significant]
-    if tails:
-        tail = min(tails, key=lambda each: each.long_ms)
-        limit = f"over {downtime(tail.long_ms)} s"
-        which = f"with an outage of {limit}" if tail.slow in verdict([row]).front else ""
-        own = trials[trials["protocol"].isin([name for each in tails for name in (each.slow, each.quick)])]
-        yield count_row(own, own[column] > tail.long_ms, manifest, "long_outage", f"trials {limit}", which)
+    for quick, long_ms in {tail.quick: tail.long_ms for tail in tails}.items():
+        slow = {tail.slow for tail in tails if tail.quick == quick}
+        own = trials[trials["protocol"].isin([quick, *slow])]
+        limit = f"over {downtime(long_ms)} s"
+        event = f"the outage lasts {limit}" if slow.intersection(verdict([row]).front) else ""
+        yield count_row(own, own[column] > long_ms, manifest, f"long_outage_vs_{quick}", f"trials {limit}", event)
 
 
 def phase_rows(trials: Frame, manifest: Manifest, column: str) -> list[Row]:
@@ -178,11 +178,11 @@ def _unusual_trials(trials: Frame, manifest: Manifest, column: str) -> Iterator[
     slow_from_ms = {name: slow["low_ms"] for name, (_, slow) in outcomes(trials, manifest, column).items()}
     is_slow = trials[column] >= trials["protocol"].map(slow_from_ms).astype(float)
     if (~is_slow & trials[column].gt(0) & trials["protocol"].isin([*slow_from_ms])).any():  # or it counts any outage
-        yield count_row(trials, is_slow, manifest, "slow_group", "far longer trials", "with a far longer outage")
+        yield count_row(trials, is_slow, manifest, "slow_group", "far longer trials", "the outage is far longer")
 
     is_down = trials[column].eq(math.inf)
     if is_down.groupby(trials["protocol"]).nunique().gt(1).any():
-        yield count_row(trials, is_down, manifest, "unrecovered", "trials without recovery", "without a recovery")
+        yield count_row(trials, is_down, manifest, "unrecovered", "trials without recovery", "there is no recovery")
 
 
 def outcomes(trials: Frame, manifest: Manifest, column: str) -> dict[str, list[dict[str, Any]]]:

@@ -1,12 +1,16 @@
 """The rows on a fault have known values, and a doubt only widens a range."""
 
+from itertools import combinations
 from math import inf, nan
 
 import pytest
 from fault_rows import cells, crashes, details, doubts, scores_of, topic_of, trials_of, verdict_of
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.notes import notes_among
+from consensus_bench.report.ranking import duel
 from consensus_bench.report.topics.downtime_notes import setting_notes
 from consensus_bench.report.topics.fault_details import new_leader_rows
 
@@ -66,8 +70,16 @@ def test_second_elections_and_long_outages_are_counted():
     topic = topic_of(crashes("multi-paxos", [1800] * 75, **ELECTION), raft)
     found = details(topic.rows[0])
     assert found["second_election_trials"] == {"multi-paxos": 0, "raft": 8}
-    assert found["long_outage_trials"] == {"multi-paxos": 0, "raft": 10}
+    assert found["long_outage_vs_multi-paxos_trials"] == {"multi-paxos": 0, "raft": 10}
     assert "10 of 75" in verdict_of(topic)["text"]
+
+
+@pytest.mark.slow
+def test_a_third_protocol_does_not_change_the_count_of_long_outages():
+    pair = [crashes("a", [1800] * 55 + [2000] * 10 + [3400] * 10), crashes("b", [1800] * 60 + [2000] * 15)]
+    alone, beside = (details(topic_of(*pair, *third).rows[0]) for third in ([], [crashes("c", [1700] * 75)]))
+    assert alone["long_outage_vs_b_trials"] == beside["long_outage_vs_b_trials"] == {"a": 10, "b": 0}
+    assert beside["long_outage_vs_c_trials"] == {"a": 20, "b": 15, "c": 0}
 
 
 @pytest.mark.parametrize("stalls_ms", [[2200] * 10, [2200] * 9 + [0], [2200] + [0] * 9])
@@ -75,7 +87,7 @@ def test_the_headline_counts_a_key_that_stops_however_often_it_does(stalls_ms):
     text = verdict_of(topic_of(crashes("raft", [2000] * 10), crashes("epaxos", [0] * 10, key_stall_ms=stalls_ms)))[
         "text"
     ]
-    assert "2.2 s" in text and f"{stalls_ms.count(2200)} of 10" in text
+    assert "2.2 s" in text and f"A key stops in {stalls_ms.count(2200)} of 10 trials" in text
 
 
 @pytest.mark.parametrize(("outages", "high_ms"), [(9, 0), (10, 190), (30, 570), (76, 1900)])
@@ -164,6 +176,50 @@ def test_the_share_of_time_down_decides_if_half_of_the_trials_are_unstable(unsta
     topic = topic_of(many, crashes("multi-paxos", [3000] * 6, outages=1, total_downtime_ms=3000, down_share=0.15))
     assert verdict_of(topic)["winners"] == expected
     assert (cells(topic)["share of time down"], cells(topic)["outages per trial"]) == (["40 %", "15 %"], ["8", "1"])
+
+
+def behaving(name, downtime_ms, outages=1, state="recovered", span_ms=20_000):
+    """Six trials, in which the outages repeat if there are over two."""
+    total_ms = downtime_ms * outages
+    after_ms = 900.0 if state == "slower" else 100.0
+    columns = {"outages": outages, "total_downtime_ms": total_ms, "down_share": total_ms / span_ms}
+    return crashes(
+        name, [downtime_ms] * 6, end_state="unstable" if outages > 2 else state, after_ms=after_ms, **columns
+    )
+
+
+@pytest.mark.slow
+def test_repeated_outages_of_a_third_protocol_leave_the_winner_by_downtime():
+    pair = [behaving("a", 1000, outages=2), behaving("b", 1500)]
+    assert winners(*pair) == winners(*pair, behaving("c", 500, outages=8)) == ["a"]
+    assert winners(*pair, behaving("c", 100, outages=3)) == ["c"]
+
+
+behaviours = st.none() | st.tuples(
+    st.sampled_from([0, 150, 1000, 1500]),
+    st.sampled_from([1, 2, 8]),
+    st.sampled_from(["recovered", "slower"]),
+    st.sampled_from([15_000, 300_000]),
+)
+
+
+@pytest.mark.xslow
+@settings(derandomize=True, max_examples=25, deadline=None)
+@given(st.tuples(behaviours, behaviours, behaviours), st.sampled_from(["crash-leader", SLOW_LINK]))
+@example(((1000, 2), (1500, 1), (150, 8)), "crash-leader")
+@example(((1000, 1), None, (1000, 1, "slower")), "crash-leader")
+def test_two_protocols_have_the_same_verdict_beside_any_third(cluster, fault):
+    """None stands for a protocol on which the fault had no effect."""
+    frames = {name: behaving(name, *each) for name, each in zip("abc", cluster, strict=True) if each}
+
+    def rows_of(names):
+        own = [frames[name] for name in names if name in frames]
+        return topic_of(*own, fault=fault, unaffected=[name for name in names if name not in frames]).deciding_rows
+
+    together = rows_of("abc") if frames else []
+    for pair in combinations("abc", 2):
+        if frames.keys() & pair:
+            assert duel(together, *pair).kind == duel(rows_of(pair), *pair).kind
 
 
 @pytest.mark.parametrize(("waits_ms", "is_printed"), [(1810, False), (2000, True)])
