@@ -1,7 +1,7 @@
 """Multi-Paxos, in three tiers. Each is a class that extends the one before; read them in this order.
 
-1. ``core.py`` (``MultiPaxosCore``) is the papers' protocol, and runs on its own. ``withheld.py`` has the backlog of
-   a lagging follower.
+1. ``core.py`` (``MultiPaxosCore``) is the papers' protocol, and runs on its own. ``flow_control.py`` decides how
+   much it sends to a lagging follower.
 2. ``extended.py`` (``ExtendedMultiPaxos``) adds the extensions. It calls:
 
        elections.py      PreVote

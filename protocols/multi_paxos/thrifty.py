@@ -13,6 +13,7 @@ from consensus_bench.contract import Ballot, Command, Context, Message, State
 from consensus_bench.protocols.common.flow_control import command_bytes, urgent_chunk
 from consensus_bench.protocols.common.peers import Rotation
 from consensus_bench.protocols.multi_paxos.core import Accept
+from consensus_bench.protocols.multi_paxos.flow_control import send_or_withhold
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
@@ -58,7 +59,7 @@ class Thrifty(State):
         recipients = self.recipients.pop(accept.slot, ())
         learners = tuple([r for r in paxos.others if r not in recipients])
         commit = Commit(accept.ballot, accept.slot, accept.commands)
-        paxos._send_or_withhold(ctx, learners, commit, accept)
+        send_or_withhold(paxos, ctx, learners, commit, accept)
 
     def on_heartbeat(self, paxos: ExtendedMultiPaxos, ctx: Context) -> None:
         """Measure round-trip times and choose the next quorum.

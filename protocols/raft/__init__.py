@@ -1,6 +1,7 @@
 """Raft, in three tiers. Each is a class that extends the one before; read them in this order.
 
-1. ``core.py`` (``RaftCore``, with ``log.py``) is the paper's protocol, and runs on its own.
+1. ``core.py`` (``RaftCore``, with ``log.py``) is the paper's protocol, and runs on its own. ``flow_control.py`` decides
+   how much it sends to a lagging follower.
 2. ``extended.py`` (``ExtendedRaft``) adds the extensions. The numbers are sections of Ongaro's thesis, "Consensus:
    Bridging Theory and Practice" (Stanford, 2014). It calls:
 

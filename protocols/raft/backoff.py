@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State, ns
-from consensus_bench.protocols.raft.core import PROBE
+from consensus_bench.protocols.raft.flow_control import PROBE
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft

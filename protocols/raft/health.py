@@ -14,7 +14,8 @@ from consensus_bench.protocols.common.health import Report
 from consensus_bench.protocols.common.leadership import Leadership
 from consensus_bench.protocols.common.quorums import majority
 from consensus_bench.protocols.common.roles import mask_of
-from consensus_bench.protocols.raft.core import LEADER, PAUSED, PROBE, AppendEntries
+from consensus_bench.protocols.raft.core import LEADER, AppendEntries
+from consensus_bench.protocols.raft.flow_control import PAUSED, PROBE
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.extended import ExtendedRaft

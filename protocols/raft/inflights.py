@@ -16,7 +16,8 @@ from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Context, Message, State
 from consensus_bench.protocols.common.leadership import NEVER
-from consensus_bench.protocols.raft.core import PAUSED, REPLICATE, AppendEntries
+from consensus_bench.protocols.raft.core import AppendEntries
+from consensus_bench.protocols.raft.flow_control import PAUSED, REPLICATE
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.raft.raft import Raft

@@ -56,7 +56,6 @@ from consensus_bench.contract.steps import Deliver, Input, Recover, Request, Sta
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import (
     MAX_ENTRIES,
-    PAUSED,
     Appended,
     AppendEntries,
     Conflict,
@@ -67,6 +66,7 @@ from consensus_bench.protocols.raft.core import (
     RequestVote,
     Vote,
 )
+from consensus_bench.protocols.raft.flow_control import PAUSED
 from consensus_bench.protocols.raft.log import Log, LogEntry
 from consensus_bench.protocols.raft.pre_vote import PreVote, PreVoteReply
 from consensus_bench.protocols.raft.transfer import Durable, Resigned

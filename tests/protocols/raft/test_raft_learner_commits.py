@@ -10,8 +10,9 @@ from raft_network import MS, A, B, C
 
 from consensus_bench.contract import OPERATOR, ChangeMembers
 from consensus_bench.protocols.raft import Raft
-from consensus_bench.protocols.raft.core import PAUSED, PROBE, Appended, AppendEntries
+from consensus_bench.protocols.raft.core import Appended, AppendEntries
 from consensus_bench.protocols.raft.etcd import RaftEtcd
+from consensus_bench.protocols.raft.flow_control import PAUSED, PROBE
 from consensus_bench.protocols.raft.snapshots import InstallSnapshot
 from consensus_bench.protocols.raft.thrifty import AppendNoAck
 
