@@ -1,7 +1,6 @@
 """Where the load decides a downtime, the crash trials of ``compare`` are those of ``failover``."""
 
 import pytest
-from consensus_bench.experiments.runs.checkpoints import Checkpoints
 from small import SITES
 
 from consensus_bench.experiments.comparison.crash_trials import measured_crashes
@@ -12,7 +11,6 @@ from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.trial import probed_trials
 from consensus_bench.experiments.metrics.downtime import downtime_of, recovery
 from consensus_bench.experiments.runs.limits import Limit, verdicts
-from consensus_bench.experiments.runs.measure import run_and_save
 from consensus_bench.folder.comparison import BY_PROTOCOL, RECOVERIES, SURVIVING_SITES, SURVIVING_TAIL
 from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.trial import run_trial
