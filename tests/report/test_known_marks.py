@@ -14,7 +14,7 @@ from rich.console import Console
 
 from consensus_bench.report.compare import write
 from consensus_bench.report.compare.plots.metrics import metrics_figure
-from consensus_bench.report.compare.summary import shown_topics
+from consensus_bench.report.compare.summary import screen_topics
 from consensus_bench.report.compare.terminal import print_conclusions
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.model import Facts
@@ -39,7 +39,7 @@ def with_other_maxima(row, factor):
     ],
 )
 def test_only_a_topic_that_the_load_sweep_changes_is_printed_again(comparison, change, is_corrected):
-    latency, throughput, failover = shown_topics(comparison)
+    latency, throughput, failover = screen_topics(comparison)
     earlier = replace(throughput, rows=tuple(map(change, throughput.rows)))
     print_conclusions(comparison, Console(file=(out := StringIO()), width=80), [latency, earlier, failover])
     assert re.findall(r"^[A-Z]{7,}", out.getvalue(), re.MULTILINE) == ["THROUGHPUT"] * is_corrected

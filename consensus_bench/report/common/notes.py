@@ -27,6 +27,8 @@ class Note(str):
     the "crash trials" and the sweeps "load" and "conflict"."""
     fault: str = ""
     """The fault of a failover run that it concerns, or "" for all."""
+    opening: str = ""
+    """The start of its fact that names a study's combinations, such as "With 400 ops/s: ", or "" for all."""
 
     def __new__(cls, fact: str, advice: str = "", kind: _Kind = "warning") -> Self:
         opening = f"{fact.removesuffix('.')};" if fact and advice[:1].islower() else fact
@@ -76,6 +78,19 @@ def as_notes(sentences: Iterable[str], kind: _Kind = "warning", metric: str = ""
         note.metric = note.metric or metric
         note.fault = note.fault or fault
         notes.append(note)
+    return notes
+
+
+def grouped(sentences: Iterable[str]) -> list[Note]:
+    """Join the notes that have the same opening, so that it is printed once."""
+    groups: dict[str | int, list[Note]] = {}
+    for index, note in enumerate(as_notes(sentences)):
+        groups.setdefault(note.opening or index, []).append(note)
+
+    notes = []
+    for first, *others in groups.values():
+        text = " ".join([first, *(each.removeprefix(first.opening) for each in others)])
+        notes += as_notes([text], first.kind, first.metric, first.fault) if others else [first]
     return notes
 
 

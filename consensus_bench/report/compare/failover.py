@@ -100,7 +100,7 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
     (_, first), *others = rows.items()
     trials = _deciding_trials(run)
     if not has_only_gaps(run):
-        first = explained(first, trials, run.recorded, _time(run))
+        first = _with_minor_details(explained(first, trials, run.recorded, _time(run)))
     for name, times_ms in silenced_by_workload(run).items():
         why = "this workload can stall a surviving site for longer"
         first = doubted(first, name, why, high=quantile(sorted(times_ms), 0.5))
@@ -113,6 +113,15 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
         data={"outcomes": outcomes(trials, run.recorded, _time(run))},
     )
     return with_open_question(replace(topic, notes=tuple(_notes(run, topic))), tail_flag="")
+
+
+def _with_minor_details(row: Row) -> Row:
+    """The first phase and the first count explain the median and the tail. The headline may quote further ones."""
+    details = [each for each in row.details if isinstance(each, Row)]
+    major = [*[each for each in details if each.is_part][:1], *[each for each in details if not each.is_part][:1]]
+    return replace(
+        row, details=tuple(replace(each, is_minor=not (each in major or each.is_quoted)) for each in details)
+    )
 
 
 def _time(run: ComparisonFolder) -> str:

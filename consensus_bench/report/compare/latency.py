@@ -73,8 +73,8 @@ def _notes(run: ComparisonFolder, topic: Topic, differing: Sequence[Row]) -> Ite
     others = _of_other_workloads(run)
     leaderless = [display_name(name) for name in topic.protocols if name in manifest.leaderless]
     if 0 < len(leaderless) < len(topic.protocols) and manifest.workload.reads < 1:
-        verb = "has" if len(leaderless) == 1 else "have"
-        yield f"{joined(leaderless)} {verb} no leader, which saves a trip, but writes can wait for each other."
+        has, its = ("has", "its") if len(leaderless) == 1 else ("have", "their")
+        yield f"{joined(leaderless)} {has} no leader to reach or elect, but {its} writes can delay each other."
 
     yield from dict.fromkeys([*latency_notes(latency_runs(run), topic.deciding_rows), *circumstances(run)])
     for row in others:

@@ -43,7 +43,7 @@ class ComparisonRun(RunWithFigures, WithLatencies, WithThroughputs, WithDowntime
         return summary.other_topics(self)
 
     def findings(self) -> list[Block]:
-        return [block for topic in summary.shown_topics(self) for block in topic_blocks(topic)]
+        return [block for topic in summary.screen_topics(self) for block in topic_blocks(topic)]
 
     def setup_lines(self) -> list[str]:
         return summary.setup_lines(self)

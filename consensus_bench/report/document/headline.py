@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from consensus_bench.contract.text import joined
 from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.document.blocks import Headline
-from consensus_bench.report.document.table import cell, doubt_sentences, doubts, is_ranked, with_unit
+from consensus_bench.report.document.table import cell, is_ranked, unsaid_doubts, with_unit
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.ranking import Verdict, favoured, verdict
 
@@ -87,8 +87,7 @@ def headline(topic: Topic) -> Headline:
         first, *rest = _win(topic, found)
     else:
         first, *rest = _without_winner(topic, found)
-    on_doubts = doubt_sentences(doubts(rows), topic.protocols)
-    return Headline(topic.metric, first, (*rest, *on_doubts, *_quoted(topic), *_changes(topic, found)))
+    return Headline(topic.metric, first, (*rest, *unsaid_doubts(topic), *_quoted(topic), *_changes(topic, found)))
 
 
 def _win(topic: Topic, found: Verdict) -> Iterator[str]:
@@ -99,7 +98,10 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
     reasons = [each for each in ranked if any(each.row is lead.row and each.measure == lead.measure for lead in leads)]
     quoted = [each for each in ranked if each in reasons or each == _ranked([each.row])[0]]
 
-    if len(reasons) > 1:
+    if len(reasons) > 1 and len(topic.deciding) == 1:
+        yield _win_by_measure(found, reasons, losers)
+        quoted = [each._replace(row=replace(each.row, phrase="")) for each in quoted]
+    elif len(reasons) > 1:
         yield f"{_wins(found)} overall."
     else:
         [main] = reasons
@@ -108,6 +110,20 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
         ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.noun} is {_span(main, found.winners)}"
         yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}."
     yield from (_sentence(_quote(each)) for each in quoted)
+
+
+def _win_by_measure(found: Verdict, reasons: Sequence[_Quantity], losers: Sequence[str]) -> str:
+    """Say whom the winners beat in which measure of one row."""
+    clauses = []
+    for each in reasons:
+        beaten = [
+            loser
+            for loser in losers
+            if any(found.duels[winner, loser].leads[0].measure == each.measure for winner in found.winners)
+        ]
+        clauses.append(f"over {_names(beaten)} by the {each.noun}")
+    claim = f"{_wins(found)} {reasons[0].row.phrase}".rstrip()
+    return f"{claim}: {', and '.join(clauses)}."
 
 
 def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:

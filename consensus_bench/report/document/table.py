@@ -37,7 +37,7 @@ def topic_table(topic: Topic) -> Table:
             best |= {(len(lines), 1 + protocols.index(name), position) for name, position in leads(row, found)}
         cells = [cell(row, name, usual) + DOUBT_MARK * _has_other_doubt(row, name, said) for name in protocols]
         lines.append([row_label(row, usual), *cells, outcome(found, [*row.cells]) if found else ""])
-        lines += [[*line, ""] for line in detail_lines(row, protocols, usual)]
+        lines += [[*line, ""] for line in detail_lines(row, protocols, usual, is_abridged=topic.is_abridged)]
 
     columns = [heading(topic), *map(display_name, protocols), BEST]
     if not any(line[-1] for line in lines):
@@ -116,15 +116,19 @@ def cell(row: Row, protocol: str, usual: Sequence[Measure] = ()) -> str:
     return row.between.join(texts)
 
 
-def detail_lines(row: Row, protocols: Sequence[str], usual: Sequence[Measure] = ()) -> Iterator[list[str]]:
+def detail_lines(
+    row: Row, protocols: Sequence[str], usual: Sequence[Measure] = (), *, is_abridged: bool = False
+) -> Iterator[list[str]]:
     """Yield the label and the cells of each detail. Parts add up to their total as printed."""
     parts = [each for each in row.details if isinstance(each, Row) and each.is_part]
-    shares = {name: iter(rounded_parts(row, parts, name, usual)) for name in protocols}
+    shares = {name: rounded_parts(row, parts, name, usual) for name in protocols}
     for detail in row.details:
+        if is_abridged and detail.is_minor:
+            continue
         if isinstance(detail, Facts):
             yield [_INDENT + detail.label, *(detail.cells.get(name, "") for name in protocols)]
         elif detail.is_part:
-            yield [_INDENT + detail.label, *(next(shares[name]) for name in protocols)]
+            yield [_INDENT + detail.label, *(shares[name][parts.index(detail)] for name in protocols)]
         else:
             cells = (cell(detail, name, usual) if name in detail.cells else "" for name in protocols)
             yield [_INDENT + row_label(detail, usual), *cells]
@@ -149,6 +153,20 @@ def doubt_sentences(found: Mapping[str, Sequence[str]], protocols: Collection[st
         else f"Under {joined([*map(display_name, names)])}, {doubt}."
         for doubt, names in found.items()
     ]
+
+
+def unsaid_doubts(topic: Topic) -> list[str]:
+    """State the doubts about the values that decide, unless a note says so. One that names no protocol concerns all."""
+
+    def is_said(doubt: str, names: Sequence[str]) -> bool:
+        notes = (note for note in topic.notes if doubt in note.lower())
+        named = ({name for name in topic.protocols if display_name(name) in note} for note in notes)
+        return any({*names} <= (each or {*topic.protocols}) for each in named)
+
+    found = doubts(topic.deciding_rows)
+    return doubt_sentences(
+        {doubt: names for doubt, names in found.items() if not is_said(doubt, names)}, topic.protocols
+    )
 
 
 def _has_other_doubt(row: Row, protocol: str, said: Mapping[str, Sequence[str]]) -> bool:

@@ -86,7 +86,7 @@ def _availability(runs: LatencyRuns, protocol: str, site: str) -> Estimate:
         ends = {"low": 0.0 if doubt.high == math.inf else math.inf, "high": 1.0 if doubt.low == 0 else -math.inf}
         found = found.doubted(doubt.why, **ends)
     if runs.value(protocol, "p50_ms", site) == math.inf:
-        found = found.doubted("the latency grows with the run", low=0.0)
+        found = found.doubted("latency grows with the run", low=0.0)
     return found
 
 

@@ -31,7 +31,7 @@ TOO_FEW: Final = Doubt("too few operations were measured", 0.0, math.inf)
 UNANSWERED: Final = Doubt("some operations got no response", high=math.inf)
 OWN_OVERLOAD: Final = Doubt("the closed loop causes an overload", low=0.0)
 PARTLY_GROWING: Final = Doubt("some latencies grow with the run", high=math.inf)
-_TIMED_OUT: Final = "the client timeout sets the p99"
+_TIMED_OUT: Final = "some requests wait for the client timeout"
 
 
 def widened(estimate: Estimate, doubts: Iterable[Doubt]) -> Estimate:

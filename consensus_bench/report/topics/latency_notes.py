@@ -43,7 +43,9 @@ def unfair_or_missing(runs: LatencyRuns) -> list[Note]:
     if served_ops := not_keeping_up(runs):
         notes.append(_lower_rate(runs, served_ops))
     if runs.spared:
-        notes.append(Note(f"{_names(runs.spared)} cannot win: a fault missed {'them' if runs.spared[1:] else 'it'}."))
+        notes.append(
+            Note(f"{_names(runs.spared)} cannot win: a fault did not strike {'them' if runs.spared[1:] else 'it'}.")
+        )
     return notes
 
 
@@ -91,7 +93,7 @@ def _overloads(runs: LatencyRuns) -> Iterator[Note]:
     if overloaded := [name for name in runs.protocols if overloads_itself(runs, name)]:
         loads = (runs.value(name, "throughput_ops") for name in runs.protocols)
         least_ops = min((ops for ops in loads if ops > 0), default=0)
-        fact = f"The closed loop overloads {_names(overloaded)}, and gives each protocol another load."
+        fact = f"The closed loop causes an overload of {_names(overloaded)}, and gives each protocol another load."
         yield Note(fact, f"for equal loads, use --rate {float(f'{least_ops:.3g}'):.9g}." if least_ops else "")
 
     partly = [name for name in runs.protocols if is_partly_growing(runs, name) and not runs.total(name, "unanswered")]
@@ -114,13 +116,15 @@ def _lower_rate(runs: LatencyRuns, served_ops: dict[str, float]) -> Note:
 
 
 def _waits(runs: LatencyRuns) -> Iterator[Note]:
-    if any(waits_for_timeout(runs, name) for name in runs.protocols):
-        yield timeout_note(runs.manifest)
+    if waiting := [name for name in runs.protocols if waits_for_timeout(runs, name)]:
+        yield timeout_note(runs.manifest, waiting if len(waiting) < len(runs.protocols) else ())
 
 
-def timeout_note(manifest: Manifest) -> Note:
-    """Name the setting that causes the longest waits."""
-    return condition(f"Some requests wait for the client timeout of {manifest.scenario.client_timeout_ms / 1000:g} s.")
+def timeout_note(manifest: Manifest, only: Sequence[str] = ()) -> Note:
+    """Name the setting that causes the longest waits, of all protocols or ``only`` of some."""
+    whose = f" under {_names(only)}" if only else ""
+    timeout_s = manifest.scenario.client_timeout_ms / 1000
+    return condition(f"Some requests wait for the client timeout of {timeout_s:g} s{whose}.")
 
 
 def _too_little_data(runs: LatencyRuns, deciding: Sequence[Row]) -> Iterator[Note]:

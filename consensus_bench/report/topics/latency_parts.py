@@ -88,7 +88,7 @@ class Causes:
         if min(row.cells[name][0].value for name in known) < 10:
             measures = tuple(replace(each, number="{:.1f}".format) for each in measures)
         cells = {name: tuple(map(exact, own)) for name, own in ms.items()}
-        return (Row(condition=row.condition, label="due to conflicts", measures=measures, cells=cells),)
+        return (Row(condition=row.condition, label="due to conflicts", measures=measures, cells=cells, is_minor=True),)
 
     def _splits_of(self, row: Row, position: int) -> dict[str, Mapping[str, Any]]:
         is_kind = row.condition in OPERATION_KINDS

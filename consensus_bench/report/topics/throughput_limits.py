@@ -56,7 +56,7 @@ def limit_details(found: _Maxima, manifest: Manifest, rate: Measure, *, is_brief
     operation = "operation" if manifest.workload.reads else "write"
     details: list[Row | Facts] = [
         Facts("limited by", {name: _bottleneck(each) for name, each in found.items()}),
-        Facts("where", {name: _place(each, city) for name, each in found.items()}),
+        Facts("where", {name: _place(each, city) for name, each in found.items()}, is_minor=is_brief),
         *_cpu_times(found, operation, is_brief=is_brief),
         *(row for row in _costs(found, operation) if not (is_brief and row.measures[0].key == "messages_per_op")),
     ]
@@ -86,7 +86,7 @@ def _cpu_times(found: _Maxima, operation: str, *, is_brief: bool) -> Iterator[Ro
     }
     rows = (_detail(found, label, replace(total, key=key), value) for key, (label, value) in parts.items())
     split = [replace(own, is_part=True) for each in rows if (own := _without_blanks(each)).cells]
-    yield row if is_brief else replace(row, details=tuple(split))
+    yield replace(row, is_minor=True) if is_brief else replace(row, details=tuple(split))
     yield _detail(found, "CPU busy, although it limits", _measure("bottleneck_busy_share", "%", 0.01), _busy_share)
 
 

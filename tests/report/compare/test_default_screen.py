@@ -16,6 +16,7 @@ from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.page.over_time import TIMELINES
 from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.summary import setup_lines
+from consensus_bench.report.compare.terminal import print_details
 from consensus_bench.report.document.blocks import figure_names, texts_in
 from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS, FAILOVER_CAVEAT, joint_caveat
 
@@ -44,8 +45,21 @@ def test_the_setup_gives_uneven_shares_of_the_clients() -> None:
 def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
-    assert len(lines) + len(["Report", "Next"]) <= 54 and max(map(len, lines)) <= 80
-    assert sum("saves a trip" in line for line in lines) == 1
+    assert len(lines) + len(["Report", "Next"]) <= 44 and max(map(len, lines)) <= 80
+    assert sum("no leader" in line for line in lines) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_the_details_have_every_row_that_the_first_screen_omits() -> None:
+    def printed(print_part) -> str:
+        print_part(REFERENCE, Console(file=(out := StringIO()), width=80))
+        return out.getvalue()
+
+    screen, details = printed(print_summary), printed(print_details)
+    minor = [each for topic in load(REFERENCE).topics for row in topic.rows for each in row.details if each.is_minor]
+    starts = [re.compile(rf"^ +{re.escape(each.label)}  ", re.MULTILINE) for each in minor]
+    assert {(bool(each.search(screen)), bool(each.search(details))) for each in starts} == {(False, True)}
 
 
 @pytest.mark.slow

@@ -4,6 +4,7 @@ import math
 
 import pytest
 from example_topics import DOWNTIME, MEAN, near, row, topic
+from msgspec.structs import replace
 
 from consensus_bench.report.document.headline import headline
 
@@ -35,6 +36,11 @@ def said(*rows, **fields):
             "A trade-off: the mean favours a; the p99 favours b. "
             "The mean is 114 ms for a and 166 ms for b. The p99 is 288 ms for b and 358 ms for a.",
         ),
+        (
+            {"a": (114, 198), "b": (114, 312), "c": (166, 200)},
+            "a wins: over c by the mean, and over b by the p99. The mean is 114 ms for a and b, and 166 ms for c. "
+            "The p99 is 198 ms for a, 200 ms for c and 312 ms for b.",
+        ),
         ({"a": (166, 288), "b": (166, 288)}, "The protocols tie: the mean is 166 ms for both."),
         (
             {"a": (near(100, 0.5), near(200, 0.5)), "b": (near(130, 0.5), near(260, 0.5))},
@@ -55,6 +61,13 @@ def test_each_kind_of_verdict_quotes_the_same_measure_of_every_protocol(cells, e
 def test_a_slower_third_protocol_leaves_a_trade_off_as_it_is():
     two = {"a": (114, 358), "b": (166, 288)}
     assert headline(topic(row(**two, c=(400, 900)))).text == headline(topic(row(**two))).text
+
+
+@pytest.mark.parametrize(("whom", "count"), [("x1", 0), ("y1", 1)])
+def test_a_doubt_is_left_to_a_note_that_has_it_for_the_same_protocol(whom, count):
+    doubted = topic(row(x1=(STUCK, STUCK), y1=(120, 200)))
+    found = headline(replace(doubted, notes=(f"{whom} is slow: the load is not sustained.",)))
+    assert sum("not sustained" in each for each in found.details) == count
 
 
 def test_only_the_rows_with_another_verdict_are_named():
