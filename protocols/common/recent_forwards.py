@@ -13,7 +13,10 @@ from consensus_bench.contract import Command, Context, State
 
 
 class RecentForwards(State):
-    """Keeps each request until another one is executed at least ``keep_ns`` later."""
+    """Keeps each request until another one is executed at least ``keep_ns`` later.
+
+    That is the longest election timeout, because a leader whose disk stalls still commits, but holds back responses.
+    """
 
     __slots__ = ("keep_ns", "newer", "older", "since_ns")
     constants: ClassVar[tuple[str, ...]] = ("keep_ns",)

@@ -159,8 +159,11 @@ class CatchUp(State):
         held = set(message.held)
         found = [log[number] for number in range(start, end) if number in log and number not in held]
         # If ``start`` is undecided, the peer is only polling, and the later decisions are probably on their way to it.
-        if found and (epaxos._is_committed(message.start) or command_bytes(found[0].command) <= chunk_bytes(ctx)):
-            budget = link_filling_chunk_bytes(ctx, epaxos.cluster.round_trip_ns(epaxos.me, epaxos.cluster.size))
+        if found and (
+            epaxos._is_committed(message.start) or command_bytes(found[0].command) <= chunk_bytes(ctx, source)
+        ):
+            round_trip_ns = epaxos.cluster.round_trip_ns(epaxos.me, epaxos.cluster.size)
+            budget = link_filling_chunk_bytes(ctx, source, round_trip_ns)
             for commits in self.streams.split(ctx, source, found, budget):
                 more = commits[-1] is not found[-1] or end in log
                 ctx.send_catch_up(source, Committed(commits, more), synced=True)

@@ -47,7 +47,7 @@ class Streams(State):
             has_room = is_paced(ctx, peer) and ctx.catch_up_room(peer) > 0
             if not has_room and len(requested) - len(unsent) >= least_in_flight:
                 return
-            commits = _take(unsent, chunk_bytes(ctx) // _MESSAGES_PER_CHUNK)
+            commits = _take(unsent, chunk_bytes(ctx, peer) // _MESSAGES_PER_CHUNK)
             self.in_flight[peer, row] = (first, commits[-1].instance[1])
             yield commits
 

@@ -92,7 +92,7 @@ def send_withheld(paxos: MultiPaxosCore, ctx: Context, peer: int) -> None:
         first, end = withheld.unsent[0]
         budget = min(withheld.credit, ctx.catch_up_room(peer))
         if budget <= 0:
-            withheld.credit = min(withheld.credit, chunk_bytes(ctx))
+            withheld.credit = min(withheld.credit, chunk_bytes(ctx, peer))
             return
 
         if first < paxos.slot_out:
@@ -127,11 +127,11 @@ def serve_fetch(paxos: MultiPaxosCore, ctx: Context, source: int, first: int) ->
     withheld.skip_to(paxos.log.first)
     withheld.note_fetch(first)
     if withheld.is_next():
-        withheld.credit = chunk_bytes(ctx)
+        withheld.credit = chunk_bytes(ctx, source)
     elif not withheld.is_in_flight():
         paxos._send_chosen(ctx, source, first)
         if paxos.log.first <= first < paxos.slot_out:
-            withheld.mark_resent(paxos._fitting(first, paxos.slot_out, chunk_bytes(ctx)))
+            withheld.mark_resent(paxos._fitting(first, paxos.slot_out, chunk_bytes(ctx, source)))
     send_withheld(paxos, ctx, source)
 
 

@@ -89,7 +89,7 @@ def send_missing(raft: RaftCore, ctx: Context, follower: int) -> None:
     end = raft._last_sendable(follower, next_index)
 
     chunk_end = progress.chunk_end if match < progress.chunk_end else 0
-    credit = progress.credit if chunk_end else _chunk_bytes(raft, ctx)
+    credit = progress.credit if chunk_end else _chunk_bytes(raft, ctx, follower)
     is_link_full = False
     while next_index <= min(last, end) and credit > 0:
         budget = min(credit, raft._catch_up_room(ctx, follower))
@@ -107,7 +107,7 @@ def send_missing(raft: RaftCore, ctx: Context, follower: int) -> None:
     raft._set_progress(follower, PAUSED, next_index)
     if is_link_full:
         progress.chunk_end = chunk_end or next_index - 1
-        progress.credit = min(credit, chunk_bytes(ctx))
+        progress.credit = min(credit, chunk_bytes(ctx, follower))
     elif chunk_end:
         progress.chunk_end = chunk_end
         progress.credit = min(credit, 0)
@@ -116,11 +116,11 @@ def send_missing(raft: RaftCore, ctx: Context, follower: int) -> None:
         progress.credit = credit
 
 
-def _chunk_bytes(raft: RaftCore, ctx: Context) -> int:
+def _chunk_bytes(raft: RaftCore, ctx: Context, follower: int) -> int:
     """Return the catch-up chunk size. It is larger if commits are blocked until a lagging follower catches up."""
     if raft._is_quorum(sum([1 << server for server in raft.replicating]) | 1 << raft.me):
-        return chunk_bytes(ctx)
-    return urgent_chunk_bytes(ctx, len(raft.others) - len(raft.replicating))
+        return chunk_bytes(ctx, follower)
+    return urgent_chunk_bytes(ctx, len(raft.others) - len(raft.replicating), follower)
 
 
 def send_within(raft: RaftCore, ctx: Context, to: int, first: int, count: int, budget: int) -> int:

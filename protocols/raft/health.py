@@ -68,7 +68,7 @@ def _last_sent(raft: ExtendedRaft, follower: int) -> int:
 def _end_of_next_chunk(raft: ExtendedRaft, ctx: Context, follower: int) -> int:
     """Return the last index that ``follower`` has if it is sent one more chunk. A longer burst would delay Resigned."""
     sent = _last_sent(raft, follower)
-    return sent + raft.log.count_fitting(sent + 1, raft.log.last_index - sent, chunk_bytes(ctx))
+    return sent + raft.log.count_fitting(sent + 1, raft.log.last_index - sent, chunk_bytes(ctx, follower))
 
 
 def _is_nearly_up_to_date(raft: ExtendedRaft, ctx: Context, follower: int) -> bool:

@@ -23,9 +23,12 @@ OPTIONS = {
 
 
 def late_operations(protocol, options, fault, seed, route="nearest"):
-    """Return how many operations of the sites p1 and p2 were retried or never answered."""
+    """Return how many operations of the sites p1 and p2 were retried or never answered.
+
+    ``fault`` may hold several, separated by spaces.
+    """
     world = loaded(
-        protocol, [fault], geography=geography(NEAR_AND_FAR), options=TIMERS | options, seed=seed, route=route,
+        protocol, fault.split(), geography=geography(NEAR_AND_FAR), options=TIMERS | options, seed=seed, route=route,
         workload=Workload(rate=150, conflict=30.0, reads=0.3), duration_s=2.5, warmup_s=0, client_timeout_ms=6000.0,
     )  # fmt: skip
     world.run()
@@ -41,6 +44,17 @@ def test_a_candidate_responds_for_the_commands_that_it_learns_in_its_election():
 
 def test_a_follower_responds_if_a_commit_overtook_the_lost_response():
     assert late_operations("raft", OPTIONS["batches"], FAULTS[0], seed=4, route="direct") == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("slow_disk", ["stalling-disk:p0@0.7+9", "slow-fsync:p0@0.2+9,delay=200ms"])
+@pytest.mark.parametrize("route", ["nearest", "direct"])
+@pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
+def test_a_follower_responds_if_the_responses_waited_for_the_crashed_leaders_disk(protocol, route, slow_disk):
+    """With these timers, the leader commits for many heartbeats while its responses wait."""
+    options = {"respond_on_quorum": False, "election_timeout_ms": (1000, 2000), "heartbeat_ms": 100, "retry_ms": 1000}
+    faults = f"{slow_disk} crash:p0@1.3"
+    assert [late_operations(protocol, options, faults, seed, route) for seed in (1, 2)] == [0, 0]
 
 
 @pytest.mark.slow

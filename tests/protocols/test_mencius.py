@@ -160,7 +160,7 @@ def test_a_replica_without_a_majority_forwards_only_to_a_peer_with_one(
 
 
 def test_a_chunk_is_followed_by_one_fetch_even_if_it_is_duplicated(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("consensus_bench.protocols.mencius.chunk_bytes", lambda _: 1)
+    monkeypatch.setattr("consensus_bench.protocols.mencius.chunk_bytes", lambda *_: 1)
     net = Network()
     for command in OTHER[:3]:
         net.suggest(0, command, voters={1})

@@ -33,6 +33,22 @@ def test_a_byte_leaves_once_the_byte_a_window_before_it_is_acknowledged(messages
         assert window.send(now, size, 10, 50) == left[-1]
 
 
+@pytest.mark.parametrize(
+    ("changes", "leaves_at"),
+    [
+        ([], 450),
+        ([(999, 0)], 450),
+        ([(120, 0)], 120),
+        ([(120, 80)], 120),
+        ([(120, 40)], 170),
+        ([(60, 20), (120, 0)], 120),
+    ],
+)
+def test_queued_bytes_use_the_window_of_the_time_at_which_they_leave(changes, leaves_at):
+    """Of 100 bytes, 30 have left by time 120, and 10 of those are in flight until 150."""
+    assert TcpWindow().send(0, 100, 10, 50, changes) == leaves_at
+
+
 @pytest.mark.parametrize("method", ["send", "send_unsynced", "send_catch_up"])
 def test_messages_wait_only_when_the_window_of_their_link_is_full(method: str) -> None:
     world = toy_world(Toy, uniform(3, 20.0), Profile("test", "test", tcp_window_kb=2 * PING_BYTES / 1024))

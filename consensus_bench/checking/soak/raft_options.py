@@ -37,7 +37,7 @@ def draw_raft_options(protocol: type[Replica], seed: int, timing: Timing) -> dic
     if "quorum_timeout_share" in options and timing.timeout_ms[0] < _LEASE_ROUND_TRIPS * timing.rtt_ms:
         options["quorum_timeout_share"] = 1.0
     if options.get("max_backoff_ms"):  # like the other timers, because the checks allow a few timeouts to recover
-        options["max_backoff_ms"] = timing.timeout_ms[0]
+        options["max_backoff_ms"] = max(10.0, timing.timeout_ms[0])
     return options
 
 
@@ -58,5 +58,5 @@ def _drawn(random: Random, timing: Timing) -> dict[str, Any]:
         "max_append_entries": random.choice((0, 16, 64)),
         "commit_notice_ms": random.choice((0.0, timing.heartbeat_ms)),
         **{name: random.random() < 0.5 for name in (*_ETCD_SWITCHES, *_LEADER_CHANGES, *_DISK_WAITS)},
-        "max_backoff_ms": random.choice((0.0, timing.timeout_ms[0])),
+        "max_backoff_ms": random.choice((0.0, max(10.0, timing.timeout_ms[0]))),
     }

@@ -191,6 +191,9 @@ class Member(Context):
         machines = self._ctx.keeping_up(tuple(self._machines_of(targets)), message)
         return tuple([self.number_of[machine] for machine in machines])
 
+    def link_rate_to(self, to: int) -> int:
+        return self._ctx.link_rate_to(self.machines[to])
+
     def catch_up_room(self, to: int) -> int:
         return self._ctx.catch_up_room(self.machines[to])
 

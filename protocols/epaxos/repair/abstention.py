@@ -229,7 +229,7 @@ class Abstention(Fences):
         replaces the decisions that are compacted."""
         if message.transfer and not epaxos._is_committed(message.instances[0]):
             ctx.send_unsynced(to, Undecided(message.instances[0]))
-        budget = chunk_bytes(ctx)
+        budget = chunk_bytes(ctx, to)
         for instance_id, floor in _with_floors(message):
             row, number = instance_id
             if budget <= 0:

@@ -117,11 +117,11 @@ class Salvage(State):
         if previous < log.base_index:
             self._send_snapshot(raft, ctx, source)
         elif previous < min(end, log.last_index):
-            entries = log.slice(previous + 1, log.count_fitting(previous + 1, end - previous, chunk_bytes(ctx)))
+            entries = log.slice(previous + 1, log.count_fitting(previous + 1, end - previous, chunk_bytes(ctx, source)))
             ctx.send_unsynced(source, GapEntries(previous, log.term(previous), entries))
         elif previous < end and previous + 1 in self.entries:
             saved = self._consecutive(previous + 1, end)
-            count = count_fitting([entry.command for entry in saved], chunk_bytes(ctx))
+            count = count_fitting([entry.command for entry in saved], chunk_bytes(ctx, source))
             ctx.send_unsynced(source, GapEntries(previous, self.entries[previous + 1][0], tuple(saved[:count])))
 
     def _last_shared(self, raft: ExtendedRaft, message: FetchGap) -> int:

@@ -193,7 +193,7 @@ def test_a_chunk_fills_a_long_link_for_a_round_trip(nic_mb, link_mb, rtt_ms, exp
     ctx = Context()
     ctx.nic_rate = nic_mb * 10**6
     ctx.link_rate = link_mb * 10**6
-    assert link_filling_chunk_bytes(ctx, rtt_ms * 10**6) == expected
+    assert link_filling_chunk_bytes(ctx, 1, rtt_ms * 10**6) == expected
 
 
 @pytest.mark.parametrize(("leader_reports", "sources"), [(False, [1, 1, 1]), (True, [1, 0, 0])])

@@ -192,7 +192,12 @@ def test_lost_notices_are_given_up():
 
 @pytest.mark.parametrize(
     "option",
-    [{"max_append_entries": -1}, {"max_backoff_ms": -1}, {"commit_notice_ms": -1}, {"quorum_timeout_share": 0.0}],
+    [
+        {"max_append_entries": -1},
+        *({"max_backoff_ms": ms} for ms in (-1, 1e-7, 9.9)),
+        {"commit_notice_ms": -1},
+        {"quorum_timeout_share": 0.0},
+    ],
     ids=str,
 )
 def test_invalid_values_are_rejected(option):

@@ -15,6 +15,7 @@ from fault_worlds import PROTOCOLS, Pinger, latencies_ms, loaded, pings_received
 from worlds import MS, Ping, Toy, geography, toy_world, uniform
 
 from consensus_bench.contract import Context
+from consensus_bench.protocols.toolkit import chunk_bytes
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.workload import Workload
@@ -150,7 +151,9 @@ def test_packet_loss_causes_no_client_retries(protocol: str) -> None:
 
 def large_writes(protocol: str, fault: str, rate: float, size: int, **settings: Any) -> World:
     where = geography([[0, 70, 70], [70, 0, 70], [70, 70, 0]], (0,))
-    world = loaded(protocol, [fault], geography=where, workload=Workload(rate=rate, size=size, reads=0.0), **settings)
+    world = loaded(
+        protocol, fault.split(), geography=where, workload=Workload(rate=rate, size=size, reads=0.0), **settings
+    )
     world.run()
     return world
 
@@ -162,6 +165,43 @@ def test_a_message_larger_than_the_window_under_loss_takes_several_round_trips()
     latency = np.array(latencies_ms(world, 0))
     assert latency[(due_s > 0.5) & (due_s < 4.5)].min() == pytest.approx(4 * 70, rel=0.1)
     assert latency[due_s > 6].max() < 1.2 * 70
+
+
+def longest_wait_s(world: World) -> float:
+    column = world.operations.column
+    assert (column("answered_ns") > 0).all()
+    return (column("answered_ns") - column("due_ns")).max() / 1e9
+
+
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
+def test_the_window_of_a_loss_ends_with_the_loss(protocol: str) -> None:
+    """In the window of 1 % loss, 1 MB takes 4 s. This loss lasts 0.3 s, and retransmissions add a few round trips."""
+    world = large_writes(protocol, "lossy-link:all@2+0.3,rate=0.01", 6, 1_000_000, seed=2, client_timeout_ms=60_000.0)
+    assert 0.15 < longest_wait_s(world) < 1
+    assert not [at_ns for at_ns, _ in world.elections if at_ns > 2000 * MS]
+
+
+def test_the_longer_of_two_losses_still_limits_the_window() -> None:
+    world = large_writes("raft", "lossy-link:all@0+5,rate=0.01 lossy-link:all@0+2,rate=0.001", 2, 64_000)
+    due_s = world.operations.column("due_ns") / 1e9
+    assert np.array(latencies_ms(world, 0))[due_s < 4.5].min() == pytest.approx(4 * 70, rel=0.1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("other", ["crash:p2@7+60", "partition:p2|*@7+60"])
+def test_a_lossy_link_does_not_slow_the_catch_up_on_another(other: str) -> None:
+    """Nothing commits until p1 has caught up on a healthy link."""
+    waits_s = [
+        longest_wait_s(large_writes("raft", f"crash:p1@1+6 {other} {loss}", 50, 16_000, duration_s=12))
+        for loss in ("", "lossy-link:p0|p2@6.9,rate=0.01")
+    ]
+    assert waits_s[1] < waits_s[0] + 0.2
+
+
+def test_only_the_peer_behind_a_lossy_link_gets_smaller_chunks() -> None:
+    context = large_writes("raft", "lossy-link:p0|p2@0,rate=0.01", 1, 16, duration_s=2).machines[0].context
+    assert chunk_bytes(context, 1) == chunk_bytes(large_writes("raft", "", 1, 16, duration_s=2).machines[0].context)
+    assert chunk_bytes(context, 2) == chunk_bytes(context) == pytest.approx(17_734 / 0.07 * 0.2, rel=0.01)
 
 
 def test_each_packet_of_a_message_can_be_lost() -> None:
