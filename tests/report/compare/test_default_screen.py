@@ -15,7 +15,7 @@ from consensus_bench.report.common.setup.conditions import conditions
 from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.page.over_time import TIMELINES
 from consensus_bench.report.compare.page.sections import sections
-from consensus_bench.report.compare.summary import setup_lines
+from consensus_bench.report.compare.summary import comparison_topics, setup_lines
 from consensus_bench.report.compare.terminal import print_details
 from consensus_bench.report.document.blocks import figure_names, texts_in
 from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS, FAILOVER_CAVEAT, joint_caveat
@@ -57,7 +57,8 @@ def test_the_details_have_every_row_that_the_first_screen_omits() -> None:
         return out.getvalue()
 
     screen, details = printed(print_summary), printed(print_details)
-    minor = [each for topic in load(REFERENCE).topics for row in topic.rows for each in row.details if each.is_minor]
+    topics = comparison_topics(load(REFERENCE))
+    minor = [each for topic in topics for row in topic.rows for each in row.details if each.is_minor]
     starts = [re.compile(rf"^ +{re.escape(each.label)}  ", re.MULTILINE) for each in minor]
     assert {(bool(each.search(screen)), bool(each.search(details))) for each in starts} == {(False, True)}
 
