@@ -1,6 +1,6 @@
 """Generate results/real-code: the response time of two models of real code, for docs/leaderless.md.
 
-These are the runs behind three rows of ``compare --protocols raft-etcd,epaxos-imdea --clients 10 --runs 9``.
+These are the runs behind three rows of ``compare --protocols raft-etcd,epaxos-imdea --runs 9``.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _COLUMNS: Final = ("protocol", "workload", "offered_ops", "conflict_percent", "s
 
 def _runs() -> Iterator[tuple[str, Run]]:
     """Yield each run with its workload. Raft has none on the hot key, because its keys do not matter."""
-    setup = prepare(make_scenario({"protocols": [*_PROTOCOLS], "clients": 10, "seeds": _SEEDS}))
+    setup = prepare(make_scenario({"protocols": [*_PROTOCOLS], "seeds": _SEEDS}))
     yield from ((GIVEN, run) for run in plan(setup) if run.purpose == "main")
     for row in alternatives(setup):
         if row.name in _WORKLOADS:

@@ -12,13 +12,13 @@ from tools.results.worked_commands import COMMANDS, FOLDER, PAGES
 
 _SHOWN: Final = {
     "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop", "silent server"),
-    "etcd-maximum": ("Max throughput:\nsites",),
-    "uneven-load": ("Max throughput:\nshare",),
+    "etcd-maximum": ("THROUGHPUT",),
+    "uneven-load": ("THROUGHPUT",),
     "etcd-crash": ("downtime (median",),
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
     "split-votes": ("downtime (median",),
     "stale-replica": ("downtime (median",),
-    "leaderless": ("EPaxos is faster", "THROUGHPUT"),
+    "leaderless": ("LATENCY", "THROUGHPUT"),
 }
 """A phrase of each paragraph of the output that the page shows."""
 _ROWS: Final = {
