@@ -29,7 +29,19 @@ def migrate_faults(rows: DataFrame, manifest: Mapping[str, Any]) -> DataFrame:
 
 
 def migrate_latencies(rows: DataFrame, shares: Mapping[str, float] | None = None) -> DataFrame:
-    """Make the plain latency columns, such as ``mean_ms``, the reported ones. Today's tables stay as they are.
+    """Make the plain latency columns, such as ``mean_ms``, the reported ones. Today's tables stay as they are."""
+    return with_stored_values(with_weighted_latencies(rows, shares or {}), rows)
+
+
+def with_stored_values(converted: DataFrame, stored: DataFrame) -> DataFrame:
+    """Add each ``stored`` column of which the conversion replaced a number, as ``stored_mean_ms``, for example."""
+    numbers = stored.select_dtypes("number")
+    replaced = [name for name in numbers if numbers[name].ne(converted[name])[numbers[name].notna()].any()]
+    return converted.assign(**{f"stored_{name}": stored[name] for name in replaced})
+
+
+def with_weighted_latencies(rows: DataFrame, shares: Mapping[str, float]) -> DataFrame:
+    """Weight the sites and seeds in the plain latency columns.
 
     Up to 0.17.0, they counted each operation once, and only the ``sites_`` columns weighted the sites and seeds. Where
     those are missing, the mean over all sites follows from the sites' own rows and ``shares``.
@@ -44,7 +56,7 @@ def migrate_latencies(rows: DataFrame, shares: Mapping[str, float] | None = None
         stored = rows.reindex(columns=[mean.replace("mean", "sites_mean"), mean.replace("mean", "sites_p50")])
         lacks_mean = rows["site"].eq("ALL") & stored.iloc[:, 0].isna() & rows[mean].notna()
         if lacks_mean.any():  # a weighted median without a mean says that a site was not served
-            over_sites = _mean_over_sites(reported, mean, shares or {}).where(stored.iloc[:, 1].isna())
+            over_sites = _mean_over_sites(reported, mean, shares).where(stored.iloc[:, 1].isna())
             reported[mean] = reported[mean].mask(lacks_mean & rows[mean].ne(math.inf), over_sites)
     return reported
 

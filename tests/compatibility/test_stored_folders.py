@@ -3,8 +3,6 @@
 import builtins
 import io
 import json
-import math
-import re
 from functools import partial
 from pathlib import Path
 
@@ -46,25 +44,16 @@ def folders(mark_of):
     return pytest.mark.parametrize(("release", "kind"), [pytest.param(*each, marks=mark_of(*each)) for each in STORED])
 
 
-MEAN = r"(read_|write_)?mean_ms"
-WEIGHTED = r"(read_|write_)?sites_(mean|p\d+)_ms"
-
-
 def contents(folder):
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
 def assert_keeps(loaded, stored):
-    """Every stored column is there, and so is every stored number. Latencies over all sites become weighted."""
+    """Every stored column is there, and so is every stored number. A converted column is also there as stored."""
     assert {*stored} <= {*loaded} and len(loaded) == len(stored)
     numbers = stored.select_dtypes("float").dropna(axis="columns", how="all")
-    if "site" in stored:
-        numbers.loc[stored["site"] == "ALL", [name for name in numbers if re.fullmatch(MEAN, name)]] = math.nan
-    for name in [name for name in loaded if re.fullmatch(WEIGHTED, name)]:
-        plain = name.replace("sites_", "")
-        if plain in numbers:
-            numbers[plain] = loaded[name].astype(float).set_axis(numbers.index).fillna(numbers[plain])
-    found = loaded[numbers.columns].astype(float).set_axis(numbers.index).where(numbers.notna())
+    kept = {name.removeprefix("stored_"): loaded[name] for name in loaded if name.startswith("stored_")}
+    found = loaded.assign(**kept)[numbers.columns].astype(float).set_axis(numbers.index).where(numbers.notna())
     pd.testing.assert_frame_equal(found, numbers)
 
 

@@ -39,10 +39,11 @@ def test_availability_is_recomputed_from_the_operations() -> None:
     """Raft's leader crashes after 1 s of 6 and is never replaced, but its few responses are the fastest."""
     run = consensus_bench.load(OLDER / "compare")
     s = run.summary.query("seed == 'ALL' and site == 'ALL' and metric == 'execute'").set_index("protocol")
-    assert tuple(run.summary.columns) == tables.SUMMARY
+    assert tuple(name for name in run.summary if not name.startswith("stored_")) == tables.SUMMARY
     assert s.loc["raft", "in_time_share"] < 0.1 < 0.8 < s.loc["epaxos", "in_time_share"]
     assert math.isinf(s.loc["raft", "mean_ms"]) and s.loc["raft", "unanswered"] == 2
-    assert s.loc["epaxos", "p50_ms"] == pytest.approx(122.77141), "the stored value"
+    assert s.loc["epaxos", "stored_p50_ms"] == pytest.approx(122.77141), "the stored value"
+    assert s.loc["epaxos", "p50_ms"] == s.loc["epaxos", "sites_p50_ms"]
 
 
 @pytest.mark.slow

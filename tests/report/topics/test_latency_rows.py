@@ -180,6 +180,7 @@ def test_the_plain_mean_of_a_stored_table_is_the_reported_one(weighted, expected
     rows = pd.DataFrame([{"protocol": "raft", "seed": 1, "metric": "execute"} | each for each in sites])
     migrated = migrate_latencies(rows, {"a": 3, "b": 1})
     assert [*migrated["mean_ms"]] == pytest.approx([100, 300, expected], nan_ok=True)
+    assert [*migrated["stored_mean_ms"]] == [100, 300, 120]
     assert migrate_latencies(migrated, {"a": 3, "b": 1}).equals(migrated)
 
 
