@@ -84,5 +84,5 @@ def test_a_study_has_the_load_and_lengths_that_its_help_promises(kind):
 
 
 def test_a_study_of_elections_has_the_timeout_that_its_help_promises():
-    settings = planned_work("elections")[0].settings
+    settings = planned_work("elections")[0].scenario
     assert as_text(settings.election_timeout) == stated_default("--election-timeout", "elections")

@@ -71,7 +71,7 @@ SCHEMAS = {
     ("compare", "scorecard.csv"): scorecard.SCORECARD,
     ("compare", "scorecard_samples.csv"): scorecard.SAMPLES,
     ("compare", "workloads.csv"): (*workloads.WORKLOADS, "site_1", "site_2", "site_3", *workloads.TAILS, "offered_ops"),
-    ("compare", "crash_trials.csv"): crash_trials.CRASH_TRIALS,
+    ("compare", "crash_trials.csv"): crash_trials.CrashTrial.__struct_fields__,
     ("compare", "crash.csv"): crash_tables.CRASH,
     ("compare", "crash_timeline.csv"): crash_tables.CRASH_TIMELINE,
     ("throughput", "capacity.csv"): (*throughput.CAPACITY, *SEARCH_COLUMNS),

@@ -14,6 +14,7 @@ from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput import tasks
+from consensus_bench.experiments.throughput.findings import Findings
 
 pytestmark = pytest.mark.slow
 PAGE = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="utf-8")
@@ -74,6 +75,6 @@ def test_the_load_sweep_is_long_enough_for_the_writes_of_a_distant_learner(monke
     monkeypatch.setattr(tasks, "COMPARE_LOADS", (0.02,))
     data = {"sites": "Virginia,Ohio,Montreal,Sydney", "learners": "Sydney", "read_percent": 50, "read_by": "local"}
     search = tasks.scorecard_searches(prepare(make_scenario(data | {"protocols": "raft"})))[0]
-    found = tasks.Findings(search, measure)
+    found = Findings(search, measure)
     [sweep] = [outcome.numbers for run, outcome in found.finished if run.purpose == "load"]
     assert sweep.by_kind["write_execute"].p99_ms == pytest.approx(210, rel=0.05)

@@ -136,7 +136,7 @@ def test_an_experiment_keeps_its_cases(release, tmp_path):
 
     path = unpack(release, "examples/experiment.toml", tmp_path)
     experiment = read_experiment(path)
-    setups = [prepare_case("", case, experiment, path).settings for case in experiment.cases]
+    setups = [prepare_case(case, experiment, path).settings for case in experiment.cases]
     assert [setup.leader_site for setup in setups] == ["CA", "VA"]
     assert {setup.profile.send_us for setup in setups} == {
         0.5 if RELEASES.index(release) < RELEASES.index("0.13.0") else 6.5
@@ -147,7 +147,7 @@ def test_an_experiment_keeps_its_cases(release, tmp_path):
 def test_a_case_resolves_to_the_scenario_that_its_release_saved_for_it(release, tmp_path):
     path = unpack(release, "examples/experiment.toml", tmp_path)
     experiment = read_experiment(path)
-    setup = prepare_case("", experiment.cases[0], experiment, path).settings
+    setup = prepare_case(experiment.cases[0], experiment, path).settings
     saved = tomllib.loads(files(release)["reproduce/scenarios/experiment-1-Leader_in_California.toml"].decode())
     [entry] = setup.entries
     assert_has_options(entry, saved["defaults"][entry.label], len(setup.sites))

@@ -124,12 +124,13 @@ def test_there_is_no_mean_if_each_seed_cuts_off_another_site(tmp_path):
     assert result.scores["execute_mean_ms"].isna().all()
 
 
-def test_the_plain_columns_count_each_operation_once(run):
+def test_the_plain_columns_weight_seeds_and_sites(run):
     whole, *_ = run("compare", "drawn target")
     stored = whole.summary.query("seed == 'ALL' and metric == 'execute'").set_index("site")["mean_ms"]
     rows = whole.latencies(weighted=True)
-    by_site = rows.groupby("site", observed=True)["latency_ms"].mean().to_dict()
-    assert stored.to_dict() == pytest.approx(by_site | {"ALL": rows["latency_ms"].mean()})
+    by_site = {site: weighted_mean(own) for site, own in rows.groupby("site", observed=True)}
+    assert stored.to_dict() == pytest.approx(by_site | {"ALL": weighted_mean(rows)})
+    assert stored["ALL"] > 1.1 * rows["latency_ms"].mean(), "the weights matter"
 
 
 @pytest.mark.slow

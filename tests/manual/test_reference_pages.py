@@ -41,7 +41,7 @@ def test_every_export_is_documented():
 
 
 def test_every_scenario_key_is_documented():
-    assert {*Failover.__struct_fields__, *Throughput.__struct_fields__} <= {
+    assert {*Failover.__struct_fields__, *Throughput.__struct_fields__} - {"given"} <= {
         *re.findall(r"\| `(\w+)`", page("scenarios.md"))
     }
 

@@ -18,6 +18,7 @@ def test_a_tour_leads_to_existing_code(name):
     assert [path for path in paths if not (folder / path).exists() and not (PACKAGE / path).exists()] == []
 
     files = [*folder.rglob("*.py"), PACKAGE / "api/scenarios.py", *PACKAGE.glob("simulation/*.py")]
+    files += [*PACKAGE.glob("measure/*.py")]
     code = "\n".join(file.read_text(encoding="utf-8") for file in files)
     named = {part for found in re.findall(r"``([A-Z][\w.]+)``", tour) for part in found.split(".")}
-    assert named - {*re.findall(r"(?:class|def) (\w+)", code)} == set()
+    assert named - {*re.findall(r"(?:class|def) (\w+)", code), *re.findall(r"(\w+): TypeAlias", code)} == set()

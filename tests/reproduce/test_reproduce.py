@@ -53,7 +53,7 @@ def write(*cases: dict[str, Any], path: str = "mine.toml", **keys: Any) -> list[
 def test_an_experiment_has_the_defaults_of_its_version(version: int, in_loop: bool) -> None:
     [file] = map(Path, write({}, version=version, scenario={**SCENARIO, "protocols": ["raft-etcd"], "options": {}}))
     experiment = read_experiment(file)
-    setup = prepare_case("key", experiment.cases[0], experiment, file).settings
+    setup = prepare_case(experiment.cases[0], experiment, file).settings
     assert setup.entries[0].all_options(3).sync_in_loop == in_loop
 
 
@@ -106,7 +106,7 @@ def test_stalls_are_the_gaps_of_a_second_or_more(gaps_ms: list[float], expected:
 def test_a_shipped_experiment_finds_its_matrix_from_any_folder() -> None:
     path = shipped()["etcd-regions"]
     experiment = read_experiment(path)
-    setup: Any = prepare_case("", experiment.cases[0], experiment, path).settings
+    setup: Any = prepare_case(experiment.cases[0], experiment, path).settings
     assert "dallas" in setup.client_sites
 
 
@@ -247,7 +247,7 @@ def test_a_file_keeps_the_route_and_machines_of_its_version() -> None:
     for version in (1, 2, 4, 5):
         (name,) = write({"scenario": {"profile": "m5-large"}}, version=version)
         experiment = read_experiment(Path(name))
-        setup: Any = prepare_case("", experiment.cases[0], experiment, Path(name)).settings
+        setup: Any = prepare_case(experiment.cases[0], experiment, Path(name)).settings
         found.append((setup.scenario.route, setup.profile.execute_us, setup.profile.send_us))
     assert found == [("direct", 0, 0.5), ("nearest", 7, 0.5), ("nearest", 7, 0.5), ("nearest", 7, 6.5)]
 
@@ -261,7 +261,7 @@ def test_a_file_keeps_the_matrix_options_and_workload_of_its_version(version, ex
     case = {"published": {"commit_p50_ms" if kind == "compare" else "downtime_ms": 80}}
     (name,) = write(case, version=version, kind=kind, scenario={"protocols": ["raft"], "route": "nearest"})
     experiment = read_experiment(Path(name))
-    setup: Any = prepare_case("", experiment.cases[0], experiment, Path(name)).settings
+    setup: Any = prepare_case(experiment.cases[0], experiment, Path(name)).settings
     options = setup.entries[0].all_options(5)
     assert (setup.topology.name, options.respond_on_quorum, setup.scenario.workload.swaps) == expected
 
@@ -294,7 +294,7 @@ def test_shipped_experiments_match_the_committed_run_and_explain_their_misses(na
     assert in_current_format(experiment) == in_current_format(committed.experiments[name])
     assert experiment.tolerance == Tolerance(0.1, 0.15, 0.25)
     for case in experiment.cases:
-        assert list(prepare_case("", case, experiment, shipped()[name]).quantities) == list(case.published)
+        assert list(prepare_case(case, experiment, shipped()[name]).quantities) == list(case.published)
     missed = {value.case for value in committed.of(name) if not value.within}
     assert missed == {case.name for case in experiment.cases if case.cause}
 

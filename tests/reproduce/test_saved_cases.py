@@ -43,7 +43,7 @@ def test_the_last_line_repeats_a_case_and_edits_survive(tmp_path):
 def test_every_shipped_case_is_saved_with_its_settings(tmp_path):
     for name, path in shipped().items():
         experiment = read_experiment(path)
-        tasks = [prepare_case(name, case, experiment, path) for case in experiment.cases]
+        tasks = [prepare_case(case, experiment, path) for case in experiment.cases]
         write_scenarios(tmp_path, name, experiment.cases, tasks)
         for number, (case, task) in enumerate(zip(experiment.cases, tasks, strict=True), 1):
             source = read_scenario(tmp_path / scenario_file(name, number, case))

@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from pinned_values import as_lines, digest
 
 from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.measure.run import LeadIn
+from consensus_bench.measure.simulate import simulate
 from consensus_bench.simulation.calls import RecordedWorld
 from consensus_bench.simulation.recorder import Recorder
 from consensus_bench.simulation.world import World
@@ -109,7 +109,7 @@ def planned(changes):
 
 
 def pinned(run):
-    result = measure(run)
+    result = simulate(run)
     table = result.operations
     checks = {check.property: f"{check.verdict} ({check.checked})" for check in result.checks}
     numbers = result.numbers
@@ -133,8 +133,9 @@ def test_a_run(name, golden):
     ],
 )
 def test_a_run_that_ends_after_the_recovery(name, changes, golden):
-    run = planned({**THREE, "clients": 1, "think_ms": 80, "duration": 9, **changes})
-    golden(f"runs/recovered-{name}.txt", pinned(replace(run, purpose="crash", settle_s=0.3)))
+    setup = setup_with(**MIXED | {**THREE, "clients": 1, "think_ms": 80, "duration": 9, **changes})
+    trial = replace(plan(setup)[0], purpose="trial", settle_s=0.3, sites=setup.client_sites, replicas=setup.sites)
+    golden(f"runs/recovered-{name}.txt", pinned(trial))
 
 
 def test_a_run_that_is_led_into_its_load(golden):

@@ -23,7 +23,7 @@ def measured(workload, options, **settings):
 
 def fsyncs(workload, options, **settings):
     """Return the mean latencies of the reads and the writes, in fsyncs."""
-    by_kind = measured(workload, options, **settings)[0].numbers.by_kind
+    by_kind = measured(workload, options, **settings).numbers.by_kind
     return [by_kind[f"{kind}_execute"].mean_ms / FSYNC_MS for kind in ("read", "write")]
 
 
@@ -60,11 +60,11 @@ def test_at_a_busy_leader_each_round_starts_and_ends_with_an_fsync():
     ],
 )
 def test_the_cluster_stays_safe_and_recovers_from_a_fault_while_messages_are_held(fault):
-    result, table = measured(
+    result = measured(
         {"rate": 100, "conflict": 50}, {"snapshot_every": 20}, faults=[fault], duration=7, client_timeout_ms=1000
     )
     assert {check.verdict for check in result.checks} == {"holds"}
-    answered_s = column(table, "answered_ns") / 1e9
+    answered_s = column(result.operations, "answered_ns") / 1e9
     assert np.sum((answered_s > 6) & (answered_s < 7)) > 60
 
 

@@ -21,7 +21,7 @@ def test_every_protocol_seed_and_level_has_a_unique_key() -> None:
     assert kinds == ["main"] * 6 + ["load"] * 4 + ["conflict"] * 4
     assert len({run.key for run in runs}) == len(runs)
     load = next(run for run in runs if run.level == 20.5)
-    assert load.key == "load-20.5-epaxos-seed1"
+    assert load.name == "load-20.5-epaxos-seed1"
     assert load.settings.workload.rate == 20.5
     conflict = next(run for run in runs if run.level == 50)
     assert conflict.settings.workload.conflict == 50.0

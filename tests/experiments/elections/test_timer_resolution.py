@@ -62,5 +62,5 @@ def test_whole_milliseconds_give_logcabins_median():
     path = find_experiment("raft-elections-lan")
     experiment = read_experiment(path)
     [case] = [case for case in experiment.cases if case.name == "150-151 ms"]
-    values = simulate(prepare_case("case", case, experiment, path), bool).values
+    values = simulate(prepare_case(case, experiment, path), bool).values
     assert values["election_p50_ms"] == pytest.approx(case.published["election_p50_ms"], rel=0.15)

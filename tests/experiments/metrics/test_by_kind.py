@@ -72,8 +72,10 @@ def test_a_single_kind_equals_all_operations() -> None:
 def test_the_summary_agrees_with_the_operations(mixed: Path) -> None:
     run = consensus_bench.load(mixed)
     summary = run.summary.query("seed == 'ALL' and metric == 'execute'").set_index("site")
-    for (site, name), ms in latencies(run.operations).groupby(["site", "kind"], observed=True)["ms"]:
-        expected = len(ms), ms.mean(), np.quantile(ms, 0.9, method="inverted_cdf")
+    for (site, name), rows in latencies(run.operations).groupby(["site", "kind"], observed=True):
+        ms, weights = rows["ms"].astype(float), 1 / rows.groupby("seed")["ms"].transform("size").to_numpy(float)
+        p90_ms = np.quantile(ms, 0.9 - 1e-9, weights=weights, method="inverted_cdf")
+        expected = len(ms), np.average(ms, weights=weights), float(p90_ms)
         assert [summary.loc[site, f"{name}_{each}"] for each in ("count", "mean_ms", "p90_ms")] == pytest.approx(
             expected, abs=1e-6
         )

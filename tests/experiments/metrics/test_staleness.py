@@ -137,9 +137,7 @@ def test_the_summary_uses_nearest_ranks_and_skips_other_operations() -> None:
 @pytest.mark.parametrize("reads", ["log", "local"])
 def test_the_operations_file_has_the_staleness_of_local_reads_only(reads: str, tmp_path: Any) -> None:
     run = run_of("raft", {"reads": reads}, conflict=100.0)
-    table = measure(run).operations
-    with OperationsFile(tmp_path / "operations.parquet", ["raft"], ["a", "b", "c"]) as file:
-        file.add(run, table)
+    OperationsFile([(run, measure(run))], ["raft"], ["a", "b", "c"])(tmp_path / "operations.parquet")
     frame = pd.read_parquet(tmp_path / "operations.parquet")
     is_local = (frame["kind"] == "get") & (reads == "local")
     assert frame["staleness_ns"].notna().equals(is_local) and frame["outdated"].notna().equals(is_local)

@@ -256,7 +256,7 @@ def test_cells_have_the_tail_and_a_winners_lead_in_bold(tmp_path):
         ["1", "200 / 300", "90 / 500", "trade-off"],
         ["2", "200 / 300", "90 / ~200", "EPaxos"],
     ]
-    assert table.best == {(1, 2, 0)}
+    assert table.best == {(0, 1, 1), (0, 2, 0), (1, 2, 0)}, "in a trade-off, each side has its lead in bold"
 
 
 def test_a_number_goes_on_the_x_axis_although_a_name_changes_the_ranking(tmp_path):
