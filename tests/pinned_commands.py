@@ -23,12 +23,13 @@ from consensus_bench.cli import running
 from consensus_bench.experiments.runs import long_work
 from consensus_bench.lab.lab import silent
 from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.topics import latency, outage_times, throughput
 from tests.note_outputs import is_in, lost_notes, plain
 from tools.combinations import forked
 from tools.combinations.checks import Check
 from tools.combinations.generate import Command
 
-SLOW = "--set profile.receive_us=300 --set profile.execute_us=500"
+SLOW = "--set profile.receive_us=300 --set profile.send_us=0.5 --set profile.execute_us=500"
 THREE_SLOW = f"--sites Virginia,Dublin,Tokyo --no-sweeps {SLOW}"
 SHARDED = "--protocols raft+groups,epaxos --groups 6 --leaders home --locality 80"
 COMMANDS = {
@@ -70,7 +71,8 @@ MOST_ROWS = 24
 """Longer tables are bulk data."""
 MOST_POINTS = 12
 VOLATILE = re.compile(r"^\| (code|versions?) \|.*\n|^still .*\n|(?<=consensus_bench )\d[\w.]*\d", re.M)
-CLAIM = re.compile(r"(Raft|Paxos|Atlas|Mencius|\))(isfaster|arefaster|wins|wouldwin)|timesasfast")
+LEADS = ("is faster", "are faster", "wins", "would win", *latency.PRAISE, *throughput.PRAISE, *outage_times.PRAISE)
+CLAIM = re.compile(rf"(Raft|Paxos|Atlas|Mencius|groups|\))({'|'.join(map(plain, LEADS))})|timesasfast")
 DRAWN = ".drawn"
 """The suffix of the file that describes a figure."""
 
@@ -209,16 +211,26 @@ def missing_notes(name, out, terminal):
     return lost_notes(Path(source) if command == "report" else out, terminal, reports)
 
 
+def has_row(row, shown):
+    """Whether a table has a row of --json, such as "reads: Raft 9 / 12 ms; EPaxos 7 / 8 ms; best: EPaxos"."""
+    label, _, cells = row.rpartition("; best: ")[0].partition(": ")
+    values = [re.escape(value) for cell in cells.split("; ") for value in re.findall(r"(?<![\w-])\d[\d,.]*", cell)]
+    return re.search(r"\D*".join([re.escape(plain(label)), *values, re.escape(plain(row.split(": ")[-1]))]), shown)
+
+
 def disagreements(name, out, terminal):
-    """Yield each verdict of --json that an output lacks, and each output that names a faster protocol elsewhere."""
+    """Yield each verdict of --json that an output lacks, and each output that names a winner elsewhere."""
     command, source, *_ = COMMANDS[name].split()
     if command in ("plan", "elections"):  # they rank no protocols
         return
     answers = consensus_bench.load(source if command == "report" else out).winners
     own_workload = [each for each in answers if each["where"].get("workload", "execute") == "execute"]
-    sentences = [text for each in own_workload for text in (each["text"], *each["exceptions"], *each["caveats"])]
+    verdicts = [each["text"] for each in answers]
+    sentences = [text for each in own_workload for text in (each["text"], *each["caveats"])]
+    rows = [row for each in own_workload for row in each["exceptions"]]
     if command == "study":  # one sentence sums up its combinations
-        summary = re.search(r"^.* the (lower|lowest|highest) .*", read(out / "report.md"), re.M)[0]
+        summary = re.search(r"^\*\*Latency\.\*\* (.*)", read(out / "report.md"), re.M)[1]
+        verdicts = [summary]
         sentences = [summary, *(text for each in answers for text in each["caveats"])]
         named = {name for each in answers for name in each["winners"]}
         yield from (f"the summary lacks the winner {name}" for name in named if display_name(name) not in summary)
@@ -227,17 +239,18 @@ def disagreements(name, out, terminal):
     for output, text in outputs.items():
         rest = plain(text)
         yield from (f"{output} lacks: {sentence}" for sentence in sentences if not is_in(sentence, rest))
-        for each in answers:
-            rest = rest.replace(plain(each["text"]), "")
-        if CLAIM.search(rest):
-            yield f"{output} claims a lead outside its answers: {CLAIM.search(rest)[0]}"
+        yield from (f"{output} lacks the row {row}" for row in rows if not has_row(row, rest))
+        for verdict in verdicts:
+            rest = rest.replace(plain(verdict), "")
+        if claim := CLAIM.search(rest):
+            yield f"{output} claims a lead outside its answers: {claim[0]}"
 
 
 def ignore_wall_time():
     """A slow machine must not add lines of progress, or change a study's estimate of its duration."""
     running.log_progress = lambda **_: silent
     running._LONG_PHASE_S = 3600
-    long_work._LONG_S = 86_400
+    long_work.LONG_S = 86_400
     long_work._duration = lambda _: "a few seconds"
 
 

@@ -185,12 +185,17 @@ def _quoted(topic: Topic) -> Iterator[str]:
 
 
 def _changes(topic: Topic, found: Verdict) -> Iterator[str]:
-    """Name the other rows that have other winners, and those that clearly deny the winners their win."""
+    """Name the other rows that have other winners, and those that clearly deny the winners their win.
+
+    A tie in another kind of quantity denies nothing: a faster protocol is still faster if all are fully available.
+    """
+    units = {each.measure.unit for each in _ranked(topic.deciding_rows)}
     changed = []
     for index, row in enumerate(topic.rows):
         if index not in topic.deciding and is_ranked(row) and not row.is_quoted:
             own = verdict([row])
-            if own.winners != found.winners and own.kind in ("win", "tie", "trade-off"):
+            is_level = own.kind == "tie" and any(each.measure.unit in units for each in _ranked([row]))
+            if own.winners != found.winners and (own.kind in ("win", "trade-off") or is_level):
                 changed.append((row, own))
     return _outcomes(topic, sorted(changed, key=lambda each: not each[1].winners), ("wins", "win"))
 

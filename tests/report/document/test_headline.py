@@ -85,3 +85,10 @@ def test_rows_that_decide_together_are_all_quoted():
     text = said(downtime, row("the fault", measures=(MEAN,), a=(215,), b=(1255,)), deciding=(0, 1))
     assert "downtime is zero, against 1.8 s for b." in text
     assert "215 ms for a and 1,255 ms for b" in text
+
+
+def test_a_tie_qualifies_a_win_only_in_the_same_kind_of_quantity():
+    own = row(a=(100, 200), b=(150, 300))
+    level = row("reads", a=(100, 200), b=(100, 200))
+    without_outage = row("a fault", measures=(DOWNTIME,), a=(0,), b=(0,))
+    assert headline(topic(own, level, without_outage)).details == ("With reads, the protocols tie.",)
