@@ -378,7 +378,6 @@ function command() {
     learners: codes(learners),
     protocols: !isLed && "epaxos",
     outage: data.outage && farthest <= data.outage.rtt_ms && data.outage.s,
-    out: "results/runs/plan-selected",
   };
   const words = Object.entries(flags).filter(([, value]) => value).map(([flag, value]) => `--${flag} ${quoted(String(value))}`);
   return [data.commands[state.protocol], ...words].join(" ").trim();
