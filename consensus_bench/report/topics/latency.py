@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from itertools import combinations
 from typing import Final
 
 from msgspec.structs import replace
@@ -47,6 +48,8 @@ def latency_topic(runs: LatencyRuns) -> Topic:
     availability = availability_row(runs)
     if any(share.value < FULL_AVAILABILITY for (share,) in availability.cells.values()):
         deciding.append(len(rows))
+        available = [name for name, (share,) in availability.cells.items() if not share.value < FULL_AVAILABILITY]
+        availability = replace(availability, skips=frozenset(map(frozenset, combinations(available, 2))))
     if deciding[1:] or is_degraded(runs) or any(runs.most(name, "leader_changes") > 0 for name in runs.protocols):
         rows.append(availability)
         by_site += [availability_row(runs, site) for site in runs.sites]

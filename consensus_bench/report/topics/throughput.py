@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterator, Mapping
-from itertools import islice
+from itertools import combinations, islice
 from typing import Final
 
 from msgspec.structs import replace
@@ -16,6 +16,7 @@ from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
 from consensus_bench.report.ranking import gap, verdict
 from consensus_bench.report.topics.maxima import NEVER_SATURATED, Maximum, configured, maxima
+from consensus_bench.report.topics.pairs import decided_by
 from consensus_bench.report.topics.throughput_limits import limit_details, range_details, second_estimates
 from consensus_bench.report.topics.throughput_notes import (
     FOLLOWERS_BATCH,
@@ -96,8 +97,8 @@ def estimated_topic(
 ) -> Topic:
     """Return a comparison's estimates with its own options, with the best ones, and with any that change the winner.
 
-    The best options decide, because a loser could be tuned too. If some protocol cannot batch, its own options do.
-    The ``early`` protocols respond before a write is durable.
+    The best options decide, because a loser could be tuned too. Between a protocol that cannot batch and one
+    that was tuned to, their own options do. The ``early`` protocols respond before a write is durable.
     """
     by_options = option_rows(searches, manifest, early)
     rows = [by_options["configured"]] if "configured" in by_options else []
@@ -118,17 +119,45 @@ def estimated_topic(
         *(SECOND_ESTIMATE for _ in by_cpu_time),
         *order_notes(rows, searches, manifest, hot_share),
     )
-    is_level = verdict([deciding]).kind in ("tie", "uncertain")
-    depends = is_level and any(verdict([row]).winners for row in rows)
     is_fitted = manifest.profile.name not in profile_names()  # only a profile of the user's own can be
-    return Topic(
+    topic = Topic(
         metric="throughput",
         heading="estimate" if is_fitted else "order of magnitude",
         praise=PRAISE,
         rows=tuple(rows),
         deciding=(position,),
-        data={"kind": "depends on options"} if depends else {},
         notes=notes,
+    )
+    if position < len(rows) - 1:
+        topic = _at_best_among_equals(topic, searches, manifest, early)
+    is_level = verdict(topic.deciding_rows).kind in ("tie", "uncertain")
+    depends = is_level and any(verdict([row]).winners for row in rows)
+    return replace(topic, data={"kind": "depends on options"} if depends else {})
+
+
+def _at_best_among_equals(topic: Topic, searches: Frame, manifest: Manifest, early: Collection[str]) -> Topic:
+    """The best options still decide between two protocols that both batch, or of which neither was tuned to."""
+    unable = _unable_to_batch(searches, manifest)
+    able = [name for name in topic.protocols if name not in unable]
+    topic = decided_by(topic, [*combinations(able, 2)], topic.rows[-1:])
+
+    untuned = [name for name in topic.protocols if name in (*unable, *_given_batching(searches, manifest))]
+    pairs = [pair for pair in combinations(untuned, 2) if not {*pair}.isdisjoint(unable)]
+    best = option_rows(searches[searches["protocol"].isin(untuned)], manifest, early).get("best") if pairs else None
+    if best is None:
+        return topic
+    return decided_by(
+        topic,
+        pairs,
+        [
+            replace(
+                best,
+                condition="best_as_batched",
+                where={"options": "best_as_batched"},
+                label="at best, batching as configured",
+                phrase="with the best options but for batching",
+            )
+        ],
     )
 
 
@@ -216,8 +245,12 @@ def _unable_to_batch(searches: Frame, manifest: Manifest) -> list[str]:
     if "batch_size" not in searches:
         return []
     able = {*searches.loc[searches["batch_size"] > 1, "protocol"]}
-    given = [name for name, each in maxima(configured(searches), manifest.protocols).items() if each.batches]
-    return [name for name in searches["protocol"].unique() if name not in able] if able - {*given} else []
+    tuned = able.difference(_given_batching(searches, manifest))
+    return [name for name in searches["protocol"].unique() if name not in able] if tuned else []
+
+
+def _given_batching(searches: Frame, manifest: Manifest) -> list[str]:
+    return [name for name, each in maxima(configured(searches), manifest.protocols).items() if each.batches]
 
 
 # Options

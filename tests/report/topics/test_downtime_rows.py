@@ -3,6 +3,7 @@
 from itertools import combinations
 from math import inf, nan
 
+import pandas as pd
 import pytest
 from fault_rows import cells, crashes, details, doubts, scores_of, topic_of, trials_of, verdict_of
 from hypothesis import example, given, settings
@@ -10,7 +11,9 @@ from hypothesis import strategies as st
 
 from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.report.common.notes import notes_among
+from consensus_bench.report.common.outcomes.impact import hits_all_sites_of_some
 from consensus_bench.report.ranking import duel
+from consensus_bench.report.tidy import tidy_frame
 from consensus_bench.report.topics.downtime_notes import setting_notes
 from consensus_bench.report.topics.fault_details import new_leader_rows
 
@@ -220,6 +223,46 @@ def test_two_protocols_have_the_same_verdict_beside_any_third(cluster, fault):
     for pair in combinations("abc", 2):
         if frames.keys() & pair:
             assert duel(together, *pair).kind == duel(rows_of(pair), *pair).kind
+
+
+def at_two_sites(name, surviving_ms, faulty_ms, wait_ms, outages=1, has_groups=False, spares_a_site=True):
+    """Site "b" loses its replica. The row of all sites sums the outages of "a"."""
+    rows = behaving(name, surviving_ms, outages).assign(lost_replica=int(not spares_a_site))
+    faulty = behaving(name, faulty_ms, outages).query("site == 'a'").assign(site="b", lost_replica=1)
+    rows = pd.concat([rows, faulty]).assign(longest_wait_ms=wait_ms).drop(columns="crashed")
+    gaps = ["downtime_ms", "unavailable_ms", "outages", "total_downtime_ms", "down_share"]
+    return rows.assign(**dict.fromkeys(gaps, nan)) if has_groups else rows
+
+
+def topic_at_two_sites(*frames):
+    rows = pd.concat(frames, ignore_index=True)
+    return topic_of(rows if hits_all_sites_of_some(rows) else rows.assign(crashed=rows["lost_replica"].eq(1)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("outages", [1, 4])
+@pytest.mark.parametrize("unlike", [{"has_groups": True}, {"spares_a_site": False}])
+def test_a_third_protocol_that_is_timed_in_another_way_leaves_the_winner(unlike, outages):
+    pair = [at_two_sites("a", 500, 3000, 3000, outages), at_two_sites("b", 1500, 1500, 1500, outages)]
+    topic = topic_at_two_sites(*pair, at_two_sites("c", 4500, 4500, 9000, outages, **unlike))
+    assert duel(topic.deciding_rows, "a", "b").kind == "win"
+    assert ("0.50 s" if outages == 1 else "10 %") in verdict_of(topic)["text"]
+    assert not tidy_frame([topic]).duplicated(["condition", "protocol", "site", "measure"]).any()
+
+
+times_ms = st.sampled_from([500, 1500, 3000])
+sharded_or_hit = st.tuples(times_ms, times_ms, times_ms, st.sampled_from([1, 4]), st.booleans(), st.booleans())
+
+
+@pytest.mark.xslow
+@settings(derandomize=True, max_examples=20, deadline=None)
+@given(st.tuples(sharded_or_hit, sharded_or_hit, sharded_or_hit))
+def test_two_protocols_have_the_same_verdict_beside_groups_and_faults_that_spare_no_site(cluster):
+    frames = {name: at_two_sites(name, *each) for name, each in zip("abc", cluster, strict=True)}
+    together = topic_at_two_sites(*frames.values()).deciding_rows
+    for pair in combinations("abc", 2):
+        alone = topic_at_two_sites(*map(frames.get, pair)).deciding_rows
+        assert duel(together, *pair).kind == duel(alone, *pair).kind
 
 
 @pytest.mark.parametrize(("waits_ms", "is_printed"), [(1810, False), (2000, True)])

@@ -270,6 +270,14 @@ def test_a_protocol_without_batching_does_not_change_the_verdicts_between_the_ot
     rows = [*variants("raft", **RAFT), *variants("epaxos", **RAFT | {"tuned": 190})]
     for topic in (estimated(*rows), estimated(*rows, search("mencius", 14, "unbatched"))):
         assert [duel([row], "epaxos", "raft").kind for row in topic.rows] == ["tie", "win"]
+        assert duel(topic.deciding_rows, "epaxos", "raft").kind == "win"
+
+
+def test_a_protocol_that_batches_does_not_change_the_verdict_between_two_that_cannot():
+    rows = [*variants("a", unbatched=14, thrifty=30), *variants("b", unbatched=14)]
+    for topic in (estimated(*rows), estimated(*rows, *variants("raft", **RAFT))):
+        assert duel(topic.deciding_rows, "a", "b").kind == "win"
+    assert duel(topic.deciding_rows, "a", "raft").kind == "tie"
 
 
 @pytest.mark.parametrize(("options", "expected"), [({}, "tie"), ({"raft": {"batch_size": 100}}, "depends on options")])
