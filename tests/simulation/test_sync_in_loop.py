@@ -74,7 +74,7 @@ BUSY = {"profile": {"fsync_ms": 5, "fsync_cv": 0.5}, "duration": 1.5}
 @pytest.mark.slow
 def test_a_held_request_is_not_overtaken():
     """A follower forwards a client's writes in their order, so they also execute in it."""
-    _, table = measured({"rate": 300, "reads": 0}, {}, client_sites=["us-east-1b"], **BUSY)
+    table = measured({"rate": 300, "reads": 0}, {}, client_sites=["us-east-1b"], **BUSY).operations
     executed_ns = column(table, "executed_ns")[np.argsort(column(table, "sent_ns"))]
     assert len(executed_ns) > 200
     assert np.all(np.diff(executed_ns) >= 0)
@@ -93,6 +93,6 @@ def test_a_relayed_response_waits_for_the_fsync_in_progress():
         "profile": {"fsync_ms": 0.5, "fsync_cv": 0}, "client_sites": ["us-east-1a", "us-east-1b"],
         "protocols": ["raft"], "faults": [f"slow-fsync:us-east-1b@0,factor={FSYNC_MS / 0.5}"],
     }  # fmt: skip
-    _, table = measured({"rate": 300, "reads": 0}, {"sync_in_loop": True}, **settings)
+    table = measured({"rate": 300, "reads": 0}, {"sync_in_loop": True}, **settings).operations
     latency_ms = (column(table, "answered_ns") - column(table, "sent_ns")) / 1e6
     assert np.mean(latency_ms[column(table, "site") == 1]) / FSYNC_MS == pytest.approx(1.5, abs=0.15)
