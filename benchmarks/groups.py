@@ -16,9 +16,9 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import main_settings
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import main_settings
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 ROUNDS = 3

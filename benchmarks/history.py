@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from random import Random
 
-from consensus_bench.verification.history_checker import check_history
+from consensus_bench.inputs.histories.checker import check_history
+from consensus_bench.inputs.histories.reader import read_history
 from consensus_bench.verification.linearizability import DEFAULT_BUDGET
-from consensus_bench.verification.parsing.reader import read_history
 
 CLIENTS = 50
 KEYS = 1_000

@@ -20,9 +20,9 @@ from matplotlib.patches import Rectangle
 
 import consensus_bench
 from consensus_bench.cli import running
-from consensus_bench.experiments.runs import long_work
+from consensus_bench.lab import long_work
 from consensus_bench.lab.lab import silent
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.topics import latency, outage_times, throughput
 from tests.note_outputs import is_in, lost_notes, plain
 from tools.combinations import forked

@@ -12,18 +12,18 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import two_digits
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.config.throughput import make_throughput
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
+from consensus_bench.measure.execution import measure
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
 from consensus_bench.report.topics.throughput import ESTIMATED
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import two_digits
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.throughput import make_throughput
 
 _ZONES: Final = ["us-east-1:3"]
 _EUROPE: Final = ["Dublin", "London", "Milan"]

@@ -33,11 +33,11 @@ _MODULES = {
     "api.traces": ("ReplayResult", "replay"),
     "api.viewing": ("ViewResult", "view"),
     "contract": ("ConfigError",),
-    "experiments.runs.manifest": ("RunOutcome",),
-    "experiments.config.scenario": ("Scenario",),
+    "lab.manifest": ("RunOutcome",),
+    "scenario.scenario": ("Scenario",),
     "report.paper": ("RunPlots",),
     "simulation.processes": ("Simulation",),
-    "topology": ("load_topology",),
+    "inputs.latency.loading": ("load_topology",),
 }
 
 if TYPE_CHECKING:
@@ -58,11 +58,11 @@ if TYPE_CHECKING:
     from consensus_bench.api.traces import ReplayResult, replay
     from consensus_bench.api.viewing import ViewResult, view
     from consensus_bench.contract import ConfigError
-    from consensus_bench.experiments.config.scenario import Scenario
-    from consensus_bench.experiments.runs.manifest import RunOutcome
+    from consensus_bench.inputs.latency.loading import load_topology
+    from consensus_bench.lab.manifest import RunOutcome
     from consensus_bench.report.paper import RunPlots
+    from consensus_bench.scenario.scenario import Scenario
     from consensus_bench.simulation.processes import Simulation
-    from consensus_bench.topology import load_topology
 else:
 
     def __getattr__(name: str) -> object:

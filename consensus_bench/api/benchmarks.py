@@ -10,10 +10,10 @@ from consensus_bench.api.results import Comparison, FailoverResult, ThroughputRe
 from consensus_bench.api.running import as_result, run_experiment
 from consensus_bench.api.scenarios import ScenarioLike
 from consensus_bench.api.settings import CompareSettings, FailoverSettings, ThroughputSettings
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.lab.lab import Progress
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.throughput import Throughput
 
 
 @expands(Scenario)

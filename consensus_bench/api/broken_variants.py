@@ -15,10 +15,10 @@ from consensus_bench.checking.attacks.attack import AttackResult
 from consensus_bench.checking.attacks.registry import ATTACKS, find_attack, run_attacks
 from consensus_bench.checking.report.attacks import COLUMNS, table_rows, write_attack_report
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.contract.output import REPORT, check_output, images
-from consensus_bench.contract.signatures import ATTACK_REPORT
-from consensus_bench.experiments.config.flag_values import make_folder
+from consensus_bench.files.output import REPORT, check_output, images
+from consensus_bench.files.signatures import ATTACK_REPORT
 from consensus_bench.lab.cpu_limit import pool_size
+from consensus_bench.scenario.flag_values import make_folder
 
 if TYPE_CHECKING:
     from pandas import DataFrame

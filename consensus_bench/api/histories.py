@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Any, Final, get_args
 import msgspec
 
 from consensus_bench.contract.errors import at_least
-from consensus_bench.experiments.config.flag_values import check_choice
-from consensus_bench.verification import history_checker
-from consensus_bench.verification.history_checker import Order, RecordedCheck
+from consensus_bench.inputs.histories import checker as history_checker
+from consensus_bench.inputs.histories.checker import Order, RecordedCheck
+from consensus_bench.inputs.histories.edn import write
+from consensus_bench.inputs.histories.jepsen import Fail
+from consensus_bench.inputs.histories.reader import read_history, read_value
+from consensus_bench.inputs.histories.recorded import Recorded
+from consensus_bench.scenario.flag_values import check_choice
 from consensus_bench.verification.linearizability import DEFAULT_BUDGET, MODELS, Model, Operation
-from consensus_bench.verification.parsing.edn import write
-from consensus_bench.verification.parsing.jepsen import Fail
-from consensus_bench.verification.parsing.reader import read_history, read_value
-from consensus_bench.verification.parsing.recorded import Recorded
 
 if TYPE_CHECKING:
     from pandas import DataFrame

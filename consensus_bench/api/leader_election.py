@@ -10,8 +10,8 @@ from consensus_bench.api.running import as_result, run_experiment
 from consensus_bench.api.scenarios import ScenarioLike
 from consensus_bench.api.settings import ElectionsSettings
 from consensus_bench.contract import Replica
-from consensus_bench.experiments.config.elections import Elections
 from consensus_bench.lab.lab import Progress
+from consensus_bench.scenario.elections import Elections
 
 
 @expands(Elections)

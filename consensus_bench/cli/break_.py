@@ -46,7 +46,7 @@ def command(name: str | None, as_list: bool, run_all: bool, out: Path | None, mo
     """  # fmt: skip
     from consensus_bench.api.broken_variants import break_
     from consensus_bench.checking.attacks.registry import ATTACKS
-    from consensus_bench.report.common.formatting import display_name
+    from consensus_bench.report.formatting import display_name
 
     if play:
         if as_list or run_all or out is not None or moves is not None:
@@ -135,7 +135,7 @@ def _print_verdict(outcome: AttackResult) -> None:
 def _print_details(outcome: AttackResult) -> None:
     from consensus_bench.checking.harness.formatting import show_detail
     from consensus_bench.checking.report.attacks import step_descriptions, verdict_text, what_is_violated
-    from consensus_bench.report.common.formatting import display_name
+    from consensus_bench.report.formatting import display_name
 
     attack = outcome.attack
     found = outcome.found

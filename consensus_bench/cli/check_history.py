@@ -9,9 +9,9 @@ from typing import Any, get_args
 import click
 
 from consensus_bench.api.histories import check_history
-from consensus_bench.verification.history_checker import Order
+from consensus_bench.inputs.histories.checker import Order
+from consensus_bench.inputs.histories.jepsen import Fail
 from consensus_bench.verification.linearizability import DEFAULT_BUDGET, MODELS
-from consensus_bench.verification.parsing.jepsen import Fail
 
 _STATUS = {"holds": 0, "violated": 1, "not decided": 3}
 

@@ -24,8 +24,8 @@ def _completer(names: Callable[[click.Context], Iterable[str]]) -> Completer:
 
 
 def _site_names(ctx: click.Context) -> list[str]:
-    from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
-    from consensus_bench.topology import load_topology
+    from consensus_bench.inputs.latency.loading import load_topology
+    from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
 
     try:
         return list(load_topology(ctx.params.get("topology") or DEFAULT_TOPOLOGY).sites)

@@ -9,7 +9,7 @@ import click
 
 from consensus_bench.cli.options import Command, flags_of, no_report_option, terminal_options
 from consensus_bench.cli.running import run_command
-from consensus_bench.experiments.config.elections import Elections
+from consensus_bench.scenario.elections import Elections
 
 
 @click.command("elections", cls=Command)

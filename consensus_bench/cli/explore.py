@@ -91,7 +91,7 @@ def replay_trace(
     """
     from consensus_bench.api.traces import replay
     from consensus_bench.checking.report.model_check import step_lines
-    from consensus_bench.report.common.formatting import display_name
+    from consensus_bench.report.formatting import display_name
 
     result = replay(path, world="simulator" if simulator else "explorer", draw=draw)
     if not quiet:

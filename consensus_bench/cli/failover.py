@@ -18,7 +18,7 @@ from consensus_bench.cli.options import (
 )
 from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.experiments.config.failover import Failover
+from consensus_bench.scenario.failover import Failover
 
 _HELP = {
     "faults": "Inject this fault (repeatable). Each fault is measured in separate trials.",

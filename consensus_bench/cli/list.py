@@ -19,7 +19,7 @@ _KINDS = ("protocols", "topologies", "workloads", "profiles", "faults")
 @click.option("--json", "as_json", is_flag=True, help="Print the lists as one JSON object.")
 def command(kind: str | None, as_json: bool) -> None:
     """List the available protocols and their options, topologies, workloads, profiles and faults."""
-    from consensus_bench.experiments.config import catalogue
+    from consensus_bench.scenario import catalogue
 
     found = {name: getattr(catalogue, name)() for name in _KINDS if kind in (None, name)}
     if as_json:

@@ -19,7 +19,7 @@ from consensus_bench.cli.options import (
 )
 from consensus_bench.cli.running import report_result, resumable
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.experiments.config.failover import Failover
+from consensus_bench.scenario.failover import Failover
 
 if TYPE_CHECKING:
     from consensus_bench.api.scenarios import Source
@@ -74,9 +74,9 @@ def command(
     if flag := given(ctx, set(_SIMULATION_ONLY) - {"no_sweeps"}):
         raise ConfigError(f"{flag}: is available only in simulation")
     from consensus_bench.api.scenarios import read_scenario
-    from consensus_bench.experiments.config.chosen import stated_values
     from consensus_bench.live.calibration import DEFAULTS
     from consensus_bench.live.scenario import prepare_live
+    from consensus_bench.scenario.chosen import stated_values
 
     as_json = flags.pop("as_json")
     quiet = flags.pop("quiet")
@@ -103,7 +103,7 @@ def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: boo
 
 
 def _calibrate(live: LiveSetup, file: str, as_json: bool, quiet: bool, inputs: list[Path]) -> None:
-    from consensus_bench.contract.output import check_not_input
+    from consensus_bench.files.output import check_not_input
     from consensus_bench.live.calibration import calibrate
 
     out = Path(live.simulated.scenario.out)

@@ -10,7 +10,7 @@ import click
 from consensus_bench.cli.options import details_option
 from consensus_bench.cli.running import closing_lines, print_folder, show_progress, summary_printer
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.contract.output import REPORT, check_output
+from consensus_bench.files.output import REPORT, check_output
 
 
 @click.command("report")
@@ -35,10 +35,10 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
 def _report(folders: tuple[str, ...], out: str | None, *, as_json: bool, quiet: bool, details: bool) -> None:
     from consensus_bench.api.deferred_reports import write_folder_report
     from consensus_bench.api.kinds import kind_at
-    from consensus_bench.experiments.config.ignored import warn_of
-    from consensus_bench.experiments.runs.typed_manifest import Manifest
     from consensus_bench.folder.manifest_file import read_manifest
+    from consensus_bench.folder.typed_manifest import Manifest
     from consensus_bench.report import load, write_comparison
+    from consensus_bench.scenario.ignored import warn_of
 
     first = Path(folders[0])
     if len(folders) > 1:

@@ -10,8 +10,8 @@ import click
 from consensus_bench.cli.options import Command, details_option, flags_of, given, no_report_option, terminal_options
 from consensus_bench.cli.running import run_command
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.study import StudyOptions
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.study import StudyOptions
 
 
 @click.command("run", cls=Command)

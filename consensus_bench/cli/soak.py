@@ -12,7 +12,7 @@ import msgspec
 from consensus_bench.cli.options import Command, given, number, output_options, set_option
 from consensus_bench.cli.running import print_error, resumable, without_bar
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.contract.output import CACHED
+from consensus_bench.files.output import CACHED
 from consensus_bench.report.frames import json_rows
 
 if TYPE_CHECKING:

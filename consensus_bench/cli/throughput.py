@@ -9,7 +9,7 @@ import click
 
 from consensus_bench.cli.options import Command, details_option, flags_of, given, no_report_option, terminal_options
 from consensus_bench.cli.running import print_error, run_command
-from consensus_bench.experiments.config.throughput import Throughput
+from consensus_bench.scenario.throughput import Throughput
 
 _HELP = {
     "faults": "Inject a fault into each run of the search, but not into the latency sweep (repeatable; see "

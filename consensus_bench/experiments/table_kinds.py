@@ -6,18 +6,19 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.resolve import Setup, prepare
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.study import SETTINGS
-from consensus_bench.experiments.metrics.definition import Metric
-from consensus_bench.experiments.runs.job import Job, run_scenario
-from consensus_bench.experiments.runs.limits import Measurements
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, manifest_of
-from consensus_bench.experiments.runs.tables import check_tables, read_csv
+from consensus_bench.folder.latency_tables import check_tables, read_csv
+from consensus_bench.folder.manifest_file import SCENARIO_FILE
 from consensus_bench.folder.tables import Csv, Results
+from consensus_bench.lab.job import Job, run_scenario
 from consensus_bench.lab.lab import Lab, Notify
+from consensus_bench.lab.manifest import manifest_of
+from consensus_bench.measure.limits import Measurements
+from consensus_bench.measure.metrics.definition import Metric
 from consensus_bench.measure.outcome import Finished
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.resolve import Setup, prepare
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.study import SETTINGS
 
 
 class TableKind(NamedTuple):

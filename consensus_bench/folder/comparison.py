@@ -6,15 +6,13 @@ from collections import Counter
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from consensus_bench.experiments.metrics.availability import SITE_METRICS
-from consensus_bench.experiments.metrics.by_kind import latency_metrics
-from consensus_bench.experiments.metrics.definition import RATE, TIME, Metric
-from consensus_bench.experiments.metrics.latency import Latencies
-from consensus_bench.experiments.metrics.staleness import STALENESS_METRICS
-from consensus_bench.experiments.metrics.weighted import WEIGHTED_COLUMNS
-from consensus_bench.experiments.runs.limits import Measurements
-from consensus_bench.experiments.runs.tables import ALL, read_csv
 from consensus_bench.folder import throughput
+from consensus_bench.folder.latency_tables import ALL, read_csv
+from consensus_bench.measure.limits import Measurements
+from consensus_bench.measure.metrics.by_kind import latency_metrics
+from consensus_bench.measure.metrics.by_site import METRICS_BY_SITE
+from consensus_bench.measure.metrics.definition import RATE, TIME, Metric
+from consensus_bench.measure.metrics.weighted import WEIGHTED_COLUMNS
 
 GIVEN: Final = "given"
 """The name of the scenario's own workload."""
@@ -55,8 +53,6 @@ SURVIVING_SITES: Final = "failover_surviving_sites_ms"
 """The downtime at the surviving sites under the scenario's workload. ``RECOVERIES[0]`` is that on private keys."""
 SURVIVING_WAIT: Final = "failover_surviving_sites_wait_ms"
 TRIAL_METRICS: Final = (*RECOVERIES, *WAITS, SURVIVING_SITES, SURVIVING_WAIT)
-SAMPLES_PER_RUN: Final = 2.0
-"""More would distort the other sites' latencies, because the operations of a leaderless protocol conflict."""
 SCORECARD_LATENCIES: Final = ("commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms")
 MAXIMA: Final = ("max_throughput_ops", "max_throughput_batched_ops")
 _BY_OPTIONS: Final = ("max_throughput_configured_ops", "max_throughput_best_ops")
@@ -89,12 +85,7 @@ def _scorecard_rows(folder: Path) -> list[dict[str, str]]:
     return [row | {"trials": str(trials[row["protocol"]] or "")} for row in rows]
 
 
-BY_SITE: Final = Measurements(
-    latency_metrics([name for name in Latencies.__struct_fields__ if name.endswith("_ms")])
-    | {name: each.metric for name, each in SITE_METRICS.items() if each.metric}
-    | STALENESS_METRICS,
-    _site_rows,
-)
+BY_SITE: Final = Measurements(METRICS_BY_SITE, _site_rows)
 BY_PROTOCOL: Final = Measurements(
     latency_metrics(SCORECARD_LATENCIES)
     | dict.fromkeys((*MAXIMA, *_BY_OPTIONS), RATE)

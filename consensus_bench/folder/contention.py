@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.workloads.trace_replay import Replay
 from consensus_bench.simulation.workload import Operation, Workload, operations, with_locality
 

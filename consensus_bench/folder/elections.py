@@ -10,11 +10,11 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract.registry import display_name
-from consensus_bench.experiments.metrics.definition import FAILURES, TIME_UNTIL
-from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.experiments.runs.limits import Measurements
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.folder.tables import Csv, Tables
+from consensus_bench.measure.limits import Measurements
+from consensus_bench.measure.metrics.definition import FAILURES, TIME_UNTIL
+from consensus_bench.measure.metrics.intervals import quantile
 
 QUANTILES: Final = (0.1, 0.5, 0.9, 0.99, 0.999)
 TIMES: Final = ("mean_ms", "min_ms", "p10_ms", "p50_ms", "p90_ms", "p99_ms", "p999_ms", "max_ms")

@@ -3,7 +3,7 @@
 from pathlib import Path
 from typing import Final
 
-from consensus_bench.contract.output import BENCHMARK_REPORT, images
+from consensus_bench.files.output import BENCHMARK_REPORT, images
 
 RUNS: Final = Path("results/runs")
 """Holds the folders for which no ``--out`` is given."""

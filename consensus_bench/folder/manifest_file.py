@@ -7,11 +7,23 @@ from typing import Any, Final
 
 import msgspec
 
-from consensus_bench.contract.output import check_output, write_atomically
-from consensus_bench.experiments.config.input_names import without_copied_paths
+from consensus_bench.files.output import check_output, write_atomically
 from consensus_bench.migrations.manifests import migrate_manifest
+from consensus_bench.scenario.input_names import without_copied_paths
 
 MANIFEST: Final = "manifest.json"
+SCENARIO_FILE: Final = "scenario.toml"
+
+
+class Violation(msgspec.Struct, frozen=True):
+    """A violated property, and the command that reproduces it."""
+
+    protocol: str
+    seed: int
+    purpose: str
+    property: str
+    detail: str
+    replay: str
 
 
 def write_manifest(folder: Path, manifest: dict[str, Any]) -> None:

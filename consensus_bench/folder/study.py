@@ -12,28 +12,27 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.shell import quoted
-from consensus_bench.experiments.config.study_grid import (
-    format_point,
-)
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, variants
-from consensus_bench.experiments.runs.limits import Measurements, metrics_of
-from consensus_bench.experiments.runs.manifest import Violation
-from consensus_bench.experiments.runs.other_releases import how_to_continue, other_release
-from consensus_bench.experiments.runs.tables import (
-    reading_table,
-)
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.files.shell import quoted
 from consensus_bench.folder.comparison import BY_SITE
 from consensus_bench.folder.elections import MEASUREMENTS as ELECTIONS
 from consensus_bench.folder.elections import TIMES
 from consensus_bench.folder.failover import MEASUREMENTS as FAILOVER
-from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.folder.latency_tables import (
+    reading_table,
+)
+from consensus_bench.folder.manifest_file import Violation, read_manifest
+from consensus_bench.folder.other_releases import how_to_continue, other_release
 from consensus_bench.folder.stored_runs import read_run
 from consensus_bench.folder.throughput import MEASUREMENTS as THROUGHPUT
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.measure.limits import Measurements, metrics_of
+from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, variants
 from consensus_bench.migrations.studies import former_columns
 from consensus_bench.migrations.tables import migrate_latencies, migrate_study_results
+from consensus_bench.scenario.study_grid import (
+    format_point,
+)
 
 if TYPE_CHECKING:
     from pandas import DataFrame

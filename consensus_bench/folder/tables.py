@@ -8,7 +8,7 @@ from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from consensus_bench.tabular.writing import write_rows
+from consensus_bench.inputs.tabular.writing import write_rows
 
 
 class Csv:

@@ -6,10 +6,10 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.experiments.metrics.definition import RATE, Metric
-from consensus_bench.experiments.runs.limits import Measurements
-from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
-from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.latency_tables import read_csv
+from consensus_bench.measure.limits import Measurements
+from consensus_bench.measure.metrics.definition import RATE, Metric
+from consensus_bench.measure.probes import RESOURCES_THAT_LIMIT
 
 CPU: Final = RESOURCES_THAT_LIMIT["cpu"]
 NETWORK: Final = RESOURCES_THAT_LIMIT["network_card"]

@@ -1,1 +1,1 @@
-"""Reads the files of other tools that describe a workload or a disk."""
+"""Reads a user's files: latency/, workloads/, disks/ and histories/. tabular/ reads the tables of all of them."""

@@ -21,9 +21,9 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.output import write_atomically
 from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
-from consensus_bench.experiments.runs.provenance import package_hash, versions
+from consensus_bench.files.output import write_atomically
+from consensus_bench.lab.provenance import package_hash, versions
 from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Call
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.output import lacks_space, write_error
+from consensus_bench.files.output import lacks_space, write_error
 
 _WHOLE: Final = ".consensus-bench.lock"
 _OF_SHARD: Final = ".consensus-bench.shard-{}.lock"

@@ -20,21 +20,21 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.files import path_exists
-from consensus_bench.contract.output import check_output, publish, write_atomically, write_error
-from consensus_bench.experiments.config.input_names import with_given_names
-from consensus_bench.experiments.runs.in_memory import is_same_setting
-from consensus_bench.experiments.runs.other_releases import how_to_continue, other_release, this_release
-from consensus_bench.experiments.runs.provenance import versions
-from consensus_bench.experiments.runs.used_inputs import UsedInputs
+from consensus_bench.files.output import check_output, publish, write_atomically, write_error
 from consensus_bench.folder.files import PROCESS_FILES, RUNS
 from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
+from consensus_bench.folder.other_releases import how_to_continue, other_release, this_release
 from consensus_bench.folder.tables import Results, Tables, write_tables
+from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.in_memory import is_same_setting
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.lock import is_unlocked, locked
+from consensus_bench.lab.provenance import versions
 from consensus_bench.lab.store import Simulator, Store
 from consensus_bench.measure.simulate import simulate
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+from consensus_bench.scenario.input_names import with_given_names
 
 FOLDER: Final = ".parts"
 _FILES: Final = ("*.msgpack", "*.npy", "*.new", "run.json")

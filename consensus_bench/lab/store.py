@@ -14,7 +14,7 @@ from typing import Any, TypeAlias, TypeVar
 
 import msgspec
 
-from consensus_bench.contract.output import atomic, write_atomically
+from consensus_bench.files.output import atomic, write_atomically
 from consensus_bench.folder.stored_runs import read_run, warn_of_damage
 from consensus_bench.lab.pool import cancelled
 from consensus_bench.measure.outcome import Outcome

@@ -24,7 +24,7 @@ from consensus_bench.verification import Check
 from consensus_bench.verification.local_reads import LocalReads
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 _LOG_LINES: Final = 100
 

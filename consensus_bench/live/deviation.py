@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from consensus_bench.experiments.metrics.intervals import median_interval
-from consensus_bench.experiments.runs.tables import ALL, Row, read_csv
+from consensus_bench.folder.latency_tables import ALL, Row, read_csv
+from consensus_bench.measure.metrics.intervals import median_interval
 
 _KEY: Final = ("protocol", "fault", "site", "metric")
 COLUMNS: Final = (

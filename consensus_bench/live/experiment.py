@@ -12,39 +12,39 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from consensus_bench.contract.input_records import relative_name
-from consensus_bench.contract.shell import quoted
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.comparison.scorecard import SCORECARD_FILE, scorecard_table
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import KIND, Failover
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import scenario_toml
-from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.failover.run import failover_results, precise_trials, run_failover
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.metrics.intervals import more_seeds
-from consensus_bench.experiments.runs.hashed_code import LIVE, hash_running
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, manifest_of, result_in
-from consensus_bench.experiments.runs.provenance import code_hash, code_state_of
-from consensus_bench.experiments.runs.tables import check_tables, conflict_table, load_table, main_tables, summary_table
-from consensus_bench.experiments.runs.used_inputs import UsedInputs
+from consensus_bench.files.input_records import relative_name
+from consensus_bench.files.shell import quoted
 from consensus_bench.folder.files import DEVIATION_FILE, FAILOVER_FILES
-from consensus_bench.folder.manifest_file import MANIFEST, read_manifest
+from consensus_bench.folder.latency_tables import check_tables, conflict_table, load_table, main_tables, summary_table
+from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, read_manifest
 from consensus_bench.folder.tables import Csv, Results
+from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.lab.conduct import conduct
 from consensus_bench.lab.cpu_limit import cores
+from consensus_bench.lab.hashed_code import LIVE, hash_running
 from consensus_bench.lab.lab import Lab, Progress, silent
+from consensus_bench.lab.manifest import RunOutcome, manifest_of, result_in
 from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.provenance import code_hash, code_state_of
 from consensus_bench.lab.workers import Processes
 from consensus_bench.live.deviation import COLUMNS, deviations
 from consensus_bench.live.etcd.binary import Binary
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.scenario import CLIENTS, LiveSetup
 from consensus_bench.measure.impact import cost
+from consensus_bench.measure.metrics.intervals import more_seeds
 from consensus_bench.measure.outcome import Finished, Outcome
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import KIND, Failover
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import scenario_toml
+from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.workload import Workload
 
 SIMULATED: Final = "simulated"

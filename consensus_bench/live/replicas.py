@@ -21,7 +21,6 @@ import msgspec
 from consensus_bench.contract import Cluster, Command, ConfigError, Message, PropertyViolated, ProtocolBug, Snapshot, ns
 from consensus_bench.contract import context as effects
 from consensus_bench.contract.registry import find_protocol, make_options, user_snapshots
-from consensus_bench.experiments.runs.measure import NO_ERROR, check_requested
 from consensus_bench.live import server, wire
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.codec import Codec
@@ -30,12 +29,13 @@ from consensus_bench.live.frames import FrameStream
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import until
 from consensus_bench.live.wal import read_records
+from consensus_bench.measure.execution import NO_ERROR, check_requested
 from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification import Check, Verifier
 from consensus_bench.verification.local_reads import LocalReads, check_permitted, selects_local_reads
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 
 class ReplicaFailed(Exception):

@@ -11,10 +11,6 @@ import msgspec
 import numpy as np
 
 from consensus_bench.contract import ConfigError, ns
-from consensus_bench.experiments.metrics import latency
-from consensus_bench.experiments.metrics.backlog import backlog
-from consensus_bench.experiments.metrics.staleness import with_staleness
-from consensus_bench.experiments.runs import measure
 from consensus_bench.live.clients import Clients
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.etcd.binary import Binary
@@ -24,6 +20,10 @@ from consensus_bench.live.replicas import ReplicaCluster, ReplicaFailed
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import until
 from consensus_bench.live.wire import Counters, Poll
+from consensus_bench.measure import execution as measure
+from consensus_bench.measure.metrics import latency
+from consensus_bench.measure.metrics.backlog import backlog
+from consensus_bench.measure.metrics.staleness import with_staleness
 from consensus_bench.measure.outcome import CLOSED_LOOP, Numbers, Outcome
 from consensus_bench.measure.run import Stopped
 from consensus_bench.simulation.fault_free_world import Usage
@@ -32,7 +32,7 @@ from consensus_bench.simulation.world_state import SECOND_NS, Settings
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 START_TIMEOUT_S: Final = 120
 MAX_TIMER_LAG_MS: Final = 1.0

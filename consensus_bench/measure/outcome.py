@@ -8,21 +8,21 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec
 
-from consensus_bench.experiments.metrics.backlog import Backlog
-from consensus_bench.experiments.metrics.lag import Lag
-from consensus_bench.experiments.metrics.latency import Latencies
-from consensus_bench.experiments.metrics.outage import Outage
-from consensus_bench.experiments.runs.steady_state import Service
-from consensus_bench.experiments.runs.windows import FullestWindows
 from consensus_bench.measure.ending import Ending
+from consensus_bench.measure.metrics.backlog import Backlog
+from consensus_bench.measure.metrics.lag import Lag
+from consensus_bench.measure.metrics.latency import Latencies
+from consensus_bench.measure.metrics.outage import Outage
 from consensus_bench.measure.repeats import Periods, Term
 from consensus_bench.measure.run import Run
+from consensus_bench.measure.steady_state import Service
+from consensus_bench.measure.windows import FullestWindows
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.faults.effects import Diagnosis, Injected
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 CLOSED_LOOP: Final = Backlog(0.0, 0.0, grows=False)
 

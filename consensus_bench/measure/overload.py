@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.experiments.metrics.backlog import TOLERANCE, backlog
-from consensus_bench.experiments.metrics.latency import NS_PER_S, Window
+from consensus_bench.measure.metrics.backlog import TOLERANCE, backlog
+from consensus_bench.measure.metrics.latency import NS_PER_S, Window
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
     from consensus_bench.simulation.clock import ProcessGenerator
     from consensus_bench.simulation.world import World
 

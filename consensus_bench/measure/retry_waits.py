@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from consensus_bench.contract import ns
-from consensus_bench.experiments.metrics.downtime import downtime_of
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
-from consensus_bench.experiments.runs.measure import run_and_check, violation_in_repeat
+from consensus_bench.measure.execution import run_and_check, violation_in_repeat
+from consensus_bench.measure.metrics.downtime import downtime_of
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.measure.outcome import FaultImpact, Outcome
 from consensus_bench.measure.run import Run
 from consensus_bench.measure.trial import site_gaps, world_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from consensus_bench.experiments.runs.measure import collector_paused, measure
+from consensus_bench.measure.execution import collector_paused, measure
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.retry_waits import with_retry_waits
 from consensus_bench.measure.run import Run

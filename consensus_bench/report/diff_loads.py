@@ -5,12 +5,11 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from consensus_bench.experiments.config.chosen import CHOSEN
-from consensus_bench.experiments.config.toml import load_toml
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE
-from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedWorkload
-from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.folder.manifest_file import SCENARIO_FILE, read_manifest
 from consensus_bench.folder.study import own_manifests
+from consensus_bench.folder.typed_manifest import Manifest, RecordedWorkload
+from consensus_bench.scenario.chosen import CHOSEN
+from consensus_bench.scenario.toml import load_toml
 
 
 def other_chosen_load(before: Path, after: Path) -> str:

@@ -9,12 +9,6 @@ from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
-from consensus_bench.experiments.metrics.definition import RATE, TIME_UNTIL, Metric, samples_needed
-from consensus_bench.experiments.metrics.weighted import WEIGHTED_COLUMNS, mean_by_share
-from consensus_bench.experiments.runs.limits import metrics_of
-from consensus_bench.experiments.runs.saved_settings import setups_in
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder import elections, failover, throughput
 from consensus_bench.folder.comparison import (
     BY_PROTOCOL,
@@ -27,7 +21,13 @@ from consensus_bench.folder.comparison import (
     WAITS,
 )
 from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.folder.saved_settings import setups_in
 from consensus_bench.folder.study import read_results
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.limits import metrics_of
+from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
+from consensus_bench.measure.metrics.definition import RATE, TIME_UNTIL, Metric, samples_needed
+from consensus_bench.measure.metrics.weighted import WEIGHTED_COLUMNS, mean_by_share
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by

@@ -6,9 +6,9 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from consensus_bench.experiments.metrics.intervals import interval
-from consensus_bench.report.common.noisy_tails import is_wide, percentile_interval, seeds_disagree
+from consensus_bench.measure.metrics.intervals import interval
 from consensus_bench.report.model import Estimate
+from consensus_bench.report.noisy_tails import is_wide, percentile_interval, seeds_disagree
 
 NOT_MEASURED: Final = Estimate(math.nan)
 _ONE_SEED_ERROR: Final = 0.05

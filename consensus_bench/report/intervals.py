@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from statistics import median_low
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from consensus_bench.experiments.config.flag_values import check_choice
-from consensus_bench.experiments.metrics.intervals import Interval, interval, median_interval, median_ratio, ratio
+from consensus_bench.measure.metrics.intervals import Interval, interval, median_interval, median_ratio, ratio
 from consensus_bench.report.frames import Frame
+from consensus_bench.scenario.flag_values import check_choice
 
 if TYPE_CHECKING:
     from pandas import DataFrame

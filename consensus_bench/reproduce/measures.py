@@ -11,27 +11,27 @@ import msgspec
 import numpy as np
 
 from consensus_bench.contract import PropertyViolated
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.metrics import latency
-from consensus_bench.experiments.metrics.availability import response_gaps
-from consensus_bench.experiments.metrics.downtime import downtime_of
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, window_of
-from consensus_bench.experiments.metrics.weighted import WEIGHTED, weighted_over_runs
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.folder import elections as election_tables
+from consensus_bench.measure.execution import measure
 from consensus_bench.measure.impact import ALL
+from consensus_bench.measure.metrics import latency
+from consensus_bench.measure.metrics.availability import response_gaps
+from consensus_bench.measure.metrics.downtime import downtime_of
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, window_of
+from consensus_bench.measure.metrics.weighted import WEIGHTED, weighted_over_runs
 from consensus_bench.measure.outcome import FaultImpact, Outcome
 from consensus_bench.measure.run import Stopped
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.reproduce.cases import Task
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.scenario.run_list import plan
 from consensus_bench.simulation.operations import KIND_CODES
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 MAX_OUTAGE_NS: Final = NS_PER_S
 """A run counts as available if every outage in its measured interval is shorter. A longer one is a stall."""

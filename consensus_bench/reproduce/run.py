@@ -15,24 +15,24 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.input_records import relative_name
-from consensus_bench.contract.output import REPORT, images
-from consensus_bench.contract.shell import quoted
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.runs.hashed_code import REPRODUCE, hash_running
-from consensus_bench.experiments.runs.provenance import code_hash, code_state_of, sources_hash
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.files.input_records import relative_name
+from consensus_bench.files.output import REPORT, images
+from consensus_bench.files.shell import quoted
 from consensus_bench.folder.tables import Results
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.lab.conduct import RunFolder, conduct
+from consensus_bench.lab.hashed_code import REPRODUCE, hash_running
 from consensus_bench.lab.lab import Lab, Progress, silent
 from consensus_bench.lab.output_folder import OutputFolder
 from consensus_bench.lab.pool import cancelled
+from consensus_bench.lab.provenance import code_hash, code_state_of, sources_hash
 from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Processes
 from consensus_bench.reproduce.cases import Task, prepare_case, write_scenarios
 from consensus_bench.reproduce.experiment import Experiment, find_experiment, read_experiment, shipped
 from consensus_bench.reproduce.measures import Simulated, simulate
 from consensus_bench.reproduce.values import DEFINITIONS, TABLE, write_values
+from consensus_bench.scenario.resolve import Setup
 
 KIND: Final = "reproduce"
 FILES: Final = (*REPORT, TABLE, DEFINITIONS, *images("figures/deviation", "figures/experiment-*[0-9]"))

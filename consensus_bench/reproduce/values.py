@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.contract.output import writing
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.files.output import writing
 from consensus_bench.folder.tables import write_csv
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.reproduce.experiment import MEASURED, Experiment
 from consensus_bench.reproduce.measures import Simulated
 

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from consensus_bench.experiments.config.run_list import expected_operations
 from consensus_bench.reruns.lineups import Lineup, shared_reruns
 from consensus_bench.reruns.stored_run import StoredComparison
+from consensus_bench.scenario.run_list import expected_operations
 
 _USUAL_PROTOCOLS: Final = 3
 _USUAL_REPLICAS: Final = 5

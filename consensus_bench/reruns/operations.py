@@ -8,7 +8,7 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import Command, ConfigError
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.formatting import plural
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.player.scene import Panel
 from consensus_bench.reruns.conflicts import rival_of, slow_path_of

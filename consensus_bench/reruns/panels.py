@@ -13,7 +13,7 @@ from msgspec.structs import asdict, replace
 
 from consensus_bench.contract import Command, Entry, Message, View
 from consensus_bench.contract.text import joined
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.player import scene
 from consensus_bench.report.player.scene import DOWN, LEADER, Arrow, Cell, Leg, Mark, Panel, Partition, State, Step
 from consensus_bench.report.player.wording import NO_VOTE, dotted, listed, replies, role_of, sends, transitions

@@ -8,7 +8,7 @@ from itertools import permutations
 from typing import Final, NamedTuple
 
 from consensus_bench.contract.text import joined
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.formatting import plural
 from consensus_bench.simulation.calls import Call, RecordedWorld
 
 _MAX_STATEMENTS: Final = 2

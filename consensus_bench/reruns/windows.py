@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.player.scene import Scene
 from consensus_bench.reruns.critical_path import timer_name
 from consensus_bench.reruns.panels import PanelBuilder

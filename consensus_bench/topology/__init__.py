@@ -1,6 +1,6 @@
-"""Network topologies: RTT matrices, site locations, closed-form latencies and replica placement.
+"""Network topologies: RTT matrices, site locations and closed-form latencies. inputs/latency/ loads them.
 
-Each name is imported on first use, so that the help of a command does not load the readers of latency tables.
+Each name is imported on first use, so that the help of a command loads only what it needs.
 """
 
 from importlib import import_module
@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING
 
 _MODULES = {
     "geography": ("FIBRE_KM_PER_MS", "Detour", "distance_km", "fibre_floor_ms", "triangle_violations"),
-    "loading": ("load_topology", "shipped_folder", "topology_names"),
     "matrix": ("Location", "Topology"),
     "summary": ("Summary", "summarise"),
     "table_format": ("TableFormat",),
@@ -20,9 +19,6 @@ if TYPE_CHECKING:
     from consensus_bench.topology.geography import distance_km as distance_km
     from consensus_bench.topology.geography import fibre_floor_ms as fibre_floor_ms
     from consensus_bench.topology.geography import triangle_violations as triangle_violations
-    from consensus_bench.topology.loading import load_topology as load_topology
-    from consensus_bench.topology.loading import shipped_folder as shipped_folder
-    from consensus_bench.topology.loading import topology_names as topology_names
     from consensus_bench.topology.matrix import Location as Location
     from consensus_bench.topology.matrix import Topology as Topology
     from consensus_bench.topology.summary import Summary as Summary

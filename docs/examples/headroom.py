@@ -11,10 +11,10 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from consensus_bench.api.running import run_experiment
-from consensus_bench.experiments.config.run_list import plan_run
-from consensus_bench.experiments.config.scenario import Levels, Scenario
-from consensus_bench.experiments.metrics.definition import RATE
 from consensus_bench.experiments.table_kinds import TableKind, add_kind
+from consensus_bench.measure.metrics.definition import RATE
+from consensus_bench.scenario.run_list import plan_run
+from consensus_bench.scenario.scenario import Levels, Scenario
 
 MOST_DOUBLINGS = 6
 

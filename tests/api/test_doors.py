@@ -17,18 +17,18 @@ import consensus_bench
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.cli import group
 from consensus_bench.experiments.comparison import run as comparison
-from consensus_bench.experiments.config.chosen import with_chosen
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.fields import as_text
-from consensus_bench.experiments.config.scenario import Scenario, load_scenario, scenario_toml
-from consensus_bench.experiments.config.study import SETTINGS, StudyOptions
-from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.failover import run as failover
 from consensus_bench.experiments.study import run as study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput import run as throughput
 from consensus_bench.inputs.notices import kept_warnings
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
+from consensus_bench.scenario.chosen import with_chosen
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.fields import as_text
+from consensus_bench.scenario.scenario import Scenario, load_scenario, scenario_toml
+from consensus_bench.scenario.study import SETTINGS, StudyOptions
+from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.profiles import find_profile
 
 ALL = ("compare", "failover", "throughput")

@@ -16,12 +16,12 @@ from consensus_bench import ConfigError, load_topology
 from consensus_bench.api.held_inputs import with_held_inputs
 from consensus_bench.api.keywords import plain
 from consensus_bench.api.scenarios import Source, read_scenario
-from consensus_bench.experiments.config.input_names import with_input_labels
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.user_processes import process_spec
+from consensus_bench.inputs.latency import frames
+from consensus_bench.lab.user_processes import process_spec
 from consensus_bench.migrations.manifests import migrate_manifest
+from consensus_bench.scenario.input_names import with_input_labels
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.process_loading import find_process
-from consensus_bench.topology import frames
 
 SITES = ["ams", "lon", "nyc"]
 TINY = {"protocols": ["raft"], "clients": 1, "runs": 1, "duration": 2, "warmup": 0.5, "jobs": 1}

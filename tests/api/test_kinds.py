@@ -23,8 +23,8 @@ from consensus_bench.api import tables
 from consensus_bench.api.kinds import KINDS, Experiment, experiment
 from consensus_bench.api.running import run_experiment
 from consensus_bench.cli import group
-from consensus_bench.experiments.runs.limits import metrics_of
 from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.measure.limits import metrics_of
 
 SITES = ["us-east-1", "us-west-2", "eu-west-1"]
 SMALL = {"sites": SITES, "protocols": ["raft"], "runs": 2}

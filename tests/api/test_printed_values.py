@@ -9,8 +9,8 @@ from click.testing import CliRunner
 
 import consensus_bench
 from consensus_bench.cli import group
-from consensus_bench.experiments.runs.limits import Limit, verdicts
 from consensus_bench.folder.failover import MEASUREMENTS
+from consensus_bench.measure.limits import Limit, verdicts
 from consensus_bench.report.failover.timeline import timeline_of
 from consensus_bench.report.frames import json_rows
 

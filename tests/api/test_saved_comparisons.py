@@ -6,12 +6,12 @@ import pytest
 
 from consensus_bench.api.kinds import experiment
 from consensus_bench.api.scenarios import read_scenario
-from consensus_bench.experiments.config.elections import Elections
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.inputs.notices import kept_warnings
 from consensus_bench.live.scenario import prepare_live
+from consensus_bench.scenario.elections import Elections
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.throughput import Throughput
 
 REFERENCE = Path(__file__).parents[2] / "results/reference/scenario.toml"
 SITES = ("us-east-1", "us-west-2", "eu-west-1")

@@ -14,10 +14,10 @@ import pytest
 import consensus_bench as cb
 from consensus_bench.contract import Command, Message
 from consensus_bench.experiments.comparison.heavy_load import heavy_rate
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.mencius import Mencius
 from consensus_bench.protocols.raft import Raft, RaftOptions
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 pytestmark = pytest.mark.slow
 

@@ -22,9 +22,6 @@ from consensus_bench.api.kinds import experiment
 from consensus_bench.api.running import with_limits
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.metrics.by_kind import split_kind
-from consensus_bench.experiments.runs.limits import parse_limits
-from consensus_bench.experiments.runs.manifest import RunOutcome
 from consensus_bench.folder.comparison import (
     BY_PROTOCOL,
     BY_SITE,
@@ -36,6 +33,9 @@ from consensus_bench.folder.comparison import (
 )
 from consensus_bench.folder.elections import election_tables
 from consensus_bench.folder.tables import write_tables
+from consensus_bench.lab.manifest import RunOutcome
+from consensus_bench.measure.limits import parse_limits
+from consensus_bench.measure.metrics.by_kind import split_kind
 from consensus_bench.report.diff_tables import defined_differently
 
 REFERENCE: Final = Path(__file__).resolve().parents[2] / "results"

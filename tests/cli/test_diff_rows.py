@@ -6,7 +6,7 @@ import pytest
 from text_checks import numbers
 
 from consensus_bench.api.regressions import DiffResult
-from consensus_bench.experiments.metrics.intervals import Interval
+from consensus_bench.measure.metrics.intervals import Interval
 from consensus_bench.report.diff import Change
 from consensus_bench.report.document.blocks import tables_in, texts_in
 

@@ -7,10 +7,10 @@ import pytest
 from click.testing import CliRunner
 
 from consensus_bench.cli import COMMANDS, group, main
-from consensus_bench.experiments.config.fields import as_text
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.study import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.scenario.fields import as_text
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.study import StudyOptions
 
 pytestmark = pytest.mark.usefixtures("fresh_help_flags")
 

@@ -15,7 +15,7 @@ from consensus_bench.cli.completion import command as completion_command
 from consensus_bench.cli.list import command as list_command
 from consensus_bench.contract import Options
 from consensus_bench.contract.registry import find_protocol, protocol_names
-from consensus_bench.experiments.config.catalogue import option_table
+from consensus_bench.scenario.catalogue import option_table
 
 
 def test_list_covers_every_category() -> None:

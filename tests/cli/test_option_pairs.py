@@ -27,7 +27,7 @@ Row = dict[str, Sample]
 
 CHEAP = {
     "lab.cpu_limit.cores": lambda: 1,
-    "experiments.metrics.intervals.MIN_RUNS": 2,
+    "measure.metrics.intervals.MIN_RUNS": 2,
     "experiments.placement.trials.TRIALS": 1,
     "experiments.placement.simulate.CRASHES": 2,
     "experiments.placement.trials.ELECTION_TRIALS": 1,

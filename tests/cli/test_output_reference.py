@@ -15,9 +15,9 @@ from consensus_bench.checking.soak.tables import RUNS_CSV
 from consensus_bench.cli import COMMANDS
 from consensus_bench.experiments.comparison import crash_tables, crash_trials, scorecard, workloads
 from consensus_bench.experiments.failover import tables as failover
-from consensus_bench.experiments.runs import tables as compare
 from consensus_bench.experiments.study.parts import ELECTION_COLUMNS, SEARCH_COLUMNS
 from consensus_bench.experiments.throughput import tables as throughput
+from consensus_bench.folder import latency_tables as compare
 from consensus_bench.live.deviation import COLUMNS as DEVIATION
 
 ROOT = Path(__file__).parents[2]

@@ -13,8 +13,8 @@ from consensus_bench.api.kinds import experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.cli import _with_examples, group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.runs.user_protocols import spec_of
 from consensus_bench.inputs.manual import manual_root
+from consensus_bench.lab.user_protocols import spec_of
 
 SMALL = "--sites Virginia,Oregon,Dublin --runs 1 --jobs 1"
 PROBES = f"{SMALL} --duration 1 --warmup 0.2 --profile slow.toml"

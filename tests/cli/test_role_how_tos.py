@@ -10,11 +10,11 @@ from blank_figures import skip_reports
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput import tasks
 from consensus_bench.experiments.throughput.findings import Findings
+from consensus_bench.measure.execution import measure
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 pytestmark = pytest.mark.slow
 PAGE = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="utf-8")

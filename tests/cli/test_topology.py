@@ -13,7 +13,7 @@ from text_checks import mentions
 
 from consensus_bench.cli import main, running
 from consensus_bench.cli.topology import command
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 
 
 def run(*arguments: str) -> str:

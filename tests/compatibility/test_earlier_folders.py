@@ -14,14 +14,14 @@ from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
 import consensus_bench
 from consensus_bench.api.results import StudyResult
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.scenario import load_scenario, read_toml
-from consensus_bench.experiments.runs.other_releases import this_release
 from consensus_bench.experiments.study import folder as study_folder
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.folder.other_releases import this_release
 from consensus_bench.folder.study import how_to_finish
 from consensus_bench.inputs.workloads.sources import trace_of
 from consensus_bench.migrations.tables import migrate_latencies
 from consensus_bench.report.study.folder import next_command
+from consensus_bench.scenario.scenario import load_scenario, read_toml
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
 

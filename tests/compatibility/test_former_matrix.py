@@ -6,14 +6,14 @@ import pytest
 from released import unpack
 
 from consensus_bench.api.scenarios import read_scenario
-from consensus_bench.experiments.config.elections import Elections
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.study import StudyOptions
-from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.experiments.elections.resolve import prepare, scenario_text
 from consensus_bench.experiments.study.spec import identity_of
 from consensus_bench.reproduce.experiment import SHIPPED
+from consensus_bench.scenario.elections import Elections
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.study import StudyOptions
+from consensus_bench.scenario.throughput import Throughput
 
 SITES = 'sites = ["London", "Paris", "Frankfurt"]'
 BY_VERSION = pytest.mark.parametrize(("version", "matrix"), [(2, "aws-2025"), (9, "aws-2025"), (10, "aws-2025-net")])

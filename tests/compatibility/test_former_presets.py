@@ -13,16 +13,16 @@ from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import read_trace, write_trace
 from consensus_bench.contract.registry import display_name, find_protocol, make_options, split_entry
-from consensus_bench.experiments.config.elections import Elections
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.option_defaults import default_values
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
-from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.folder.saved_settings import differences
+from consensus_bench.scenario.elections import Elections
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.option_defaults import default_values
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.throughput import Throughput
 
 OURS = HERE / "derived_presets.py"
 SINCE_4 = ("follower_reads", "one_read_batch", "broadcast_commit", "whole_ticks")

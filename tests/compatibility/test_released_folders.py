@@ -7,8 +7,8 @@ from blank_figures import skip_rendering
 from released import invoke, unpack
 
 import consensus_bench
-from consensus_bench.experiments.runs import measure
-from consensus_bench.experiments.runs.saved_settings import differences
+from consensus_bench.folder.saved_settings import differences
+from consensus_bench.measure import execution as measure
 
 
 @pytest.fixture(autouse=True)

@@ -9,13 +9,13 @@ from blank_figures import skip_reports
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.saved_inputs import warn_of_changed_inputs
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario
-from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.runs.changed_inputs import changed_inputs
-from consensus_bench.experiments.runs.manifest import manifest_settings
+from consensus_bench.folder.changed_inputs import changed_inputs
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.manifest import manifest_settings
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.saved_inputs import warn_of_changed_inputs
+from consensus_bench.scenario.scenario import load_scenario, make_scenario
+from consensus_bench.scenario.toml import to_toml
 
 SAVED = Path("old/scenario.toml")
 PINGS = "source,destination,rtt_ms,note\nash,elm,20,SECRET\nash,oak,40,\nelm,oak,50,\n"

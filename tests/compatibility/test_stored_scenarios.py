@@ -11,16 +11,16 @@ from released import RELEASES, SNAPSHOTS, files, unpack
 
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.elections import Elections
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.profile_tables import parse_profile
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, load_scenario, read_toml
-from consensus_bench.experiments.config.throughput import Throughput
 from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.reproduce.cases import prepare_case
 from consensus_bench.reproduce.experiment import read_experiment
+from consensus_bench.scenario.elections import Elections
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.profile_tables import parse_profile
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario, load_scenario, read_toml
+from consensus_bench.scenario.throughput import Throughput
 
 KINDS = {"compare": Scenario, "failover": Failover, "throughput": Throughput}
 NEUTRAL_OPTIONS = {

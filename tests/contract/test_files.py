@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.documents import read_document
+from consensus_bench.files.documents import read_document
 
 
 @pytest.mark.parametrize(

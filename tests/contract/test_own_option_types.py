@@ -9,9 +9,9 @@ from released import invoke
 import consensus_bench
 from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 
 SOURCE = """
 import msgspec

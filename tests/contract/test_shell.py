@@ -7,7 +7,7 @@ from pathlib import Path, PurePosixPath, PureWindowsPath
 
 import pytest
 
-from consensus_bench.contract.shell import quoted
+from consensus_bench.files.shell import quoted
 
 PACKAGE = Path(__file__).parents[2] / "consensus_bench"
 WINDOWS = {

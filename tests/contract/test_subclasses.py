@@ -9,10 +9,10 @@ import pytest
 import consensus_bench
 from consensus_bench.contract import Cluster, ConfigError, State
 from consensus_bench.contract.registry import display_name, find_protocol
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
-from consensus_bench.experiments.runs.manifest import single_run_scenario
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.lab.manifest import single_run_scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import load_scenario, make_scenario, scenario_toml
 
 SOURCE = """
 from consensus_bench.contract.registry import find_protocol

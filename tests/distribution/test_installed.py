@@ -15,13 +15,13 @@ from zipfile import ZipFile
 import pytest
 
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.runs.provenance import sources_hash
+from consensus_bench.lab.provenance import sources_hash
 
 ROOT = Path(__file__).parents[2]
 SCRIPT = """
 import consensus_bench, protocols
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.runs.provenance import sources_hash
+from consensus_bench.lab.provenance import sources_hash
 
 assert protocols.MINE
 assert len(consensus_bench.load_topology("aws-2025").sites) == 33

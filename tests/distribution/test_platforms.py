@@ -11,8 +11,8 @@ import psutil
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config import memory_limit
 from consensus_bench.hosted import build, process
+from consensus_bench.scenario import memory_limit
 
 ROOT = Path(__file__).parents[2]
 UNIX_ONLY = {"curses", "fcntl", "grp", "posix", "pty", "pwd", "readline", "resource", "syslog", "termios", "tty"}

@@ -4,7 +4,7 @@ from functools import cache
 
 import pytest
 
-from consensus_bench.experiments.runs import provenance
+from consensus_bench.lab import provenance
 
 _READ_ONCE = {name: cache(getattr(provenance, name)) for name in ("_git", "_package_on_disk")}
 

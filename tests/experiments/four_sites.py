@@ -10,9 +10,9 @@ from functools import cache
 from pathlib import Path
 
 from consensus_bench.api.planning import run_plan
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, merged
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario, merged
 
 TABLE = str(Path(__file__).with_suffix(".csv"))
 BASE = {

@@ -6,13 +6,13 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.backlog import Backlog
-from consensus_bench.experiments.metrics.lag import Lag
-from consensus_bench.experiments.metrics.latency import Latencies
-from consensus_bench.experiments.runs.probes import Probe
-from consensus_bench.experiments.runs.steady_state import Service
 from consensus_bench.experiments.throughput.prober import KEY_CHECK
+from consensus_bench.measure.metrics.backlog import Backlog
+from consensus_bench.measure.metrics.lag import Lag
+from consensus_bench.measure.metrics.latency import Latencies
 from consensus_bench.measure.outcome import Numbers, Outcome
+from consensus_bench.measure.probes import Probe
+from consensus_bench.measure.steady_state import Service
 from consensus_bench.simulation.fault_free_world import Usage
 
 ROUND = {

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from consensus_bench.experiments.metrics.latency import Window
+from consensus_bench.measure.metrics.latency import Window
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 MS = 1_000_000

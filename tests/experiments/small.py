@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from consensus_bench.experiments.comparison import run as comparison
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.scenario.scenario import Scenario, make_scenario
 
 HERE = Path(__file__).parent
 PRIMARY = f"{HERE.parents[1] / 'docs' / 'examples' / 'fixed_primary.py'}:FixedPrimary"

@@ -4,11 +4,11 @@ import msgspec
 import pytest
 
 from consensus_bench.experiments.comparison.workloads import alternatives
-from consensus_bench.experiments.config.elections import Elections
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import main_settings, plan
-from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.elections import resolve as elections
+from consensus_bench.scenario.elections import Elections
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import main_settings, plan
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.world_state import Settings
 
 UNUSUAL = {

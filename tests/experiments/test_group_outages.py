@@ -7,15 +7,15 @@ import math
 import pytest
 
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.tables import rows_of_trial
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.folder.failover import FAILOVER
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 OTHER_SITES = ("us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from consensus_bench.experiments.metrics.weighted import mean_by_share, mean_of_sites
+from consensus_bench.measure.metrics.weighted import mean_by_share, mean_of_sites
 
 
 @pytest.mark.parametrize(

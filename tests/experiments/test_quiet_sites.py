@@ -12,18 +12,18 @@ from pytest import approx
 import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
-from consensus_bench.experiments.config.chosen import with_chosen
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.metrics.weighted import mean_by_share
-from consensus_bench.experiments.runs.manifest import manifest_settings
-from consensus_bench.experiments.runs.saved_settings import differences
-from consensus_bench.experiments.runs.tables import SUMMARY, mean_over_sites_ms, summary_rows
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.report.common.notes import notes_among
+from consensus_bench.folder.latency_tables import SUMMARY, mean_over_sites_ms, summary_rows
+from consensus_bench.folder.saved_settings import differences
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.lab.manifest import manifest_settings
+from consensus_bench.measure.metrics.weighted import mean_by_share
 from consensus_bench.report.common.outcomes.caveats import unmeasured_sites
 from consensus_bench.report.common.setup.conditions import share_lines
+from consensus_bench.report.notes import notes_among
+from consensus_bench.scenario.chosen import with_chosen
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario, scenario_toml
 
 THREE = {"sites": "Virginia,Oregon,Dublin", "protocols": "raft"}
 TINY = {**THREE, "client_sites": "Virginia=9998,Oregon,Dublin", "rate": 300, "duration": 11}

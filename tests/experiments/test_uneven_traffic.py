@@ -16,20 +16,20 @@ from pytest import approx
 import consensus_bench
 from consensus_bench.api.scenarios import Source
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import main_settings, plan_run
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario
-from consensus_bench.experiments.config.study_grid import setups
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.manifest import manifest_settings
-from consensus_bench.experiments.runs.measure import run_and_check
-from consensus_bench.experiments.runs.steady_state import lead_into_load
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.manifest import manifest_settings
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.run import LeadIn
+from consensus_bench.measure.steady_state import lead_into_load
 from consensus_bench.report.common.setup.conditions import run_lines
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import main_settings, plan_run
+from consensus_bench.scenario.scenario import Scenario, make_scenario
+from consensus_bench.scenario.study_grid import setups
 from consensus_bench.simulation.workload import Workload, operations
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import Settings

@@ -75,7 +75,7 @@ print(type(run.env).__name__, digest.hexdigest())
 
 COUNTED = """
 from hashlib import sha256
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.workload import Workload
 from early_responders import spec

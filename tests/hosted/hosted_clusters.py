@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.contract import Command
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 SITES = ["Virginia", "Oregon", "Dublin"]

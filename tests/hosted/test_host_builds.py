@@ -10,9 +10,9 @@ import pytest
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config import catalogue
 from consensus_bench.hosted import build
 from consensus_bench.hosted.build import SOURCES, Recipe, built
+from consensus_bench.scenario import catalogue
 
 RECIPE = Recipe("etcd-raft", "go.etcd.io/raft/v3")
 GO = """#!/bin/sh

@@ -23,12 +23,12 @@ from consensus_bench.contract import NOOP, Command, ConfigError, Context, Entry
 from consensus_bench.contract.context import ANSWER
 from consensus_bench.contract.registry import find_protocol, named_in, registered_name, user_digest
 from consensus_bench.contract.values import FRAME_BYTES, sizer, wire_bytes
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.hosted.disk import command_of, payload_of
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 ROOT = Path(__file__).parents[2]

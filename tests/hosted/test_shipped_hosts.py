@@ -14,9 +14,9 @@ from consensus_bench.checking.soak.liveness_scenarios import draw_liveness
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.contract import HandOver, Snapshot
 from consensus_bench.contract.registry import find_protocol, is_hosted, protocol_names
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 SHIPPED = [name for name in protocol_names() if is_hosted(name)]

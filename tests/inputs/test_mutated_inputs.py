@@ -9,15 +9,15 @@ from random import Random
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.measured_disks import read_measurement
-from consensus_bench.experiments.config.study_grid import parse_vary
-from consensus_bench.experiments.runs.limits import parse_limits
+from consensus_bench.inputs.histories.reader import read_history
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.inputs.latency.prices import load_prices
 from consensus_bench.inputs.workloads.trace_file import parse_trace
 from consensus_bench.inputs.workloads.ycsb import parse_ycsb
+from consensus_bench.measure.limits import parse_limits
+from consensus_bench.scenario.measured_disks import read_measurement
+from consensus_bench.scenario.study_grid import parse_vary
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
-from consensus_bench.topology import load_topology
-from consensus_bench.topology.prices import load_prices
-from consensus_bench.verification.parsing.reader import read_history
 
 MUTATIONS = 40
 ABSURD = ["", "0", "-1", "nan", "1e999", "9" * 30, "9" * 400, "null", "[]", "{}", '"', "\\ud800", "\n", ",", "é", "\0"]

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.throughput import make_throughput
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.measure.execution import measure
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.throughput import make_throughput
 
 HEADERS = 200
 """Bytes per replicated command, including its commit notice."""

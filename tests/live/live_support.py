@@ -7,9 +7,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.scenario import prepare_live
+from consensus_bench.scenario.run_list import plan
 
 ZONES = {"sites": ["us-east-1:3"], "zone_rtt_ms": 20, "leader": "us-east-1b", "jitter": "none"}
 needs_etcd = pytest.mark.etcd

@@ -21,11 +21,9 @@ from live_support import ZONES, live_run, needs_etcd, no_leaks, running  # noqa:
 import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.profile_tables import parse_profile
-from consensus_bench.experiments.config.scenario import read_toml
-from consensus_bench.experiments.runs.tables import read_csv
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_csv
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.live import run as run_module
 from consensus_bench.live.calibration import fit_costs
 from consensus_bench.live.deviation import COLUMNS, deviations
@@ -37,6 +35,8 @@ from consensus_bench.live.wire import Counters
 from consensus_bench.report.common.pages.live_notes import busy_warning
 from consensus_bench.report.document.blocks import tables_in, texts_in
 from consensus_bench.report.live import live_sections, median_text
+from consensus_bench.scenario.profile_tables import parse_profile
+from consensus_bench.scenario.scenario import read_toml
 
 SMALL = ["--sites", "us-east-1:3", "--zone-rtt", "20", "--clients", "1", "--warmup", "0.1"]
 

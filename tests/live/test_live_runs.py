@@ -18,13 +18,6 @@ from live_support import live_run, needs_etcd, no_leaks, user_protocol  # noqa: 
 
 from consensus_bench.contract import Cluster, Command, ConfigError, Options
 from consensus_bench.contract.steps import Deliver, Start
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.metrics.staleness import (
-    StalenessSummary,
-    staleness_cells,
-    staleness_samples,
-)
-from consensus_bench.experiments.runs.measure import ANSWERED, LINEARIZABILITY, NO_ERROR
 from consensus_bench.live import timing
 from consensus_bench.live.driver import Driver
 from consensus_bench.live.etcd.cluster import EtcdCluster
@@ -35,6 +28,13 @@ from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.scenario import prepare_live
 from consensus_bench.live.timing import Clock, DelayLine, Delays, Tasks, until
 from consensus_bench.live.wire import COORDINATOR, LOOPBACK
+from consensus_bench.measure.execution import ANSWERED, LINEARIZABILITY, NO_ERROR
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.metrics.staleness import (
+    StalenessSummary,
+    staleness_cells,
+    staleness_samples,
+)
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
 from consensus_bench.verification.local_reads import CONSISTENT_PREFIX
 

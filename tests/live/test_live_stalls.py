@@ -6,10 +6,10 @@ import pytest
 from live_support import ZONES, live_run, needs_etcd, no_leaks  # noqa: F401
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.metrics.latency import column
 from consensus_bench.live.etcd import disk
 from consensus_bench.live.etcd.binary import find_etcd, option_flags
 from consensus_bench.live.scenario import prepare_live
+from consensus_bench.measure.metrics.latency import column
 
 STALL = {"faults": ["disk-stall-leader"]}
 TIMEOUTS = {"*": {"heartbeat_ms": 50, "election_timeout_ms": [500, 1000]}}

@@ -23,9 +23,9 @@ from consensus_bench import cli
 from consensus_bench.checking.soak.faults import kinds_for
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.metrics.availability import SITE_METRICS, SiteMetric, mean
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs import tables
+from consensus_bench.folder import latency_tables as tables
+from consensus_bench.measure.metrics.availability import SITE_METRICS, SiteMetric, mean
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols import toolkit
 from consensus_bench.report.common.setup.fault_names import describe_fault
 from consensus_bench.report.compare.page.latency import latency_section

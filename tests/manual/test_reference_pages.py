@@ -15,11 +15,11 @@ from click.testing import CliRunner
 import consensus_bench
 from consensus_bench.api.settings import CommonSettings
 from consensus_bench.cli import group
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.config.throughput import Throughput
-from consensus_bench.topology.prices import load_prices
+from consensus_bench.inputs.latency.prices import load_prices
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.throughput import Throughput
 
 DOCS = Path(__file__).parents[2] / "docs"
 

@@ -8,8 +8,8 @@ from paxos_network import Network
 from worlds import MS
 
 from consensus_bench.contract import Command
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 
 
 def large(client, key=None, size=500_000):

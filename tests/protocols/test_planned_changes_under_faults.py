@@ -3,8 +3,8 @@
 import pytest
 from fault_worlds import loaded
 
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.workload import Workload
 
 REMOVAL = "change-members:leader@1,members=p1+p2+p3+p4"

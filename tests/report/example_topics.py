@@ -4,7 +4,7 @@ import math
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
 

@@ -2,7 +2,7 @@
 
 import pandas as pd
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.document.winners import verdicts_as_data
 from consensus_bench.report.model import Row

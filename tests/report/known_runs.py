@@ -10,7 +10,7 @@ import pandas as pd
 import run_folder
 
 import consensus_bench
-from consensus_bench.experiments.runs import tables
+from consensus_bench.folder import latency_tables as tables
 from consensus_bench.folder.comparison import Split
 
 US, EU = run_folder.SITES

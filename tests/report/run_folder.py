@@ -12,8 +12,8 @@ import msgspec
 import numpy as np
 import pandas as pd
 
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.tables import SUMMARY
+from consensus_bench.folder.latency_tables import SUMMARY
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import preset
 

@@ -7,7 +7,7 @@ from statistics import fmean
 import pandas as pd
 import pytest
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.model import Row
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import availability_row

@@ -6,7 +6,7 @@ import pytest
 import run_folder
 
 import consensus_bench
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.topics.saturation import RESOURCE_NAMES, full_resources
 
 

@@ -5,7 +5,7 @@ import pytest
 from comparison_rows import printed
 
 import consensus_bench
-from consensus_bench.experiments.runs.typed_manifest import RecordedWorkload
+from consensus_bench.folder.typed_manifest import RecordedWorkload
 from consensus_bench.report.common.outcomes.caveats import has_sparse_requests
 from consensus_bench.report.study.rows import StudyRows
 from consensus_bench.report.topics.availability import availability_row

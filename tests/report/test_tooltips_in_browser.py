@@ -14,11 +14,11 @@ from released import RELEASES, unpack
 
 import consensus_bench
 from consensus_bench.report.common.drawing.chart_data import chart_data
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.compare.failover import crash_phase_rows, failover_topic
 from consensus_bench.report.compare.latency import tail_rows, workload_rows
 from consensus_bench.report.document.table import detail_lines, with_unit
 from consensus_bench.report.failover.summary import fault_trials
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row
 from consensus_bench.report.study.folder import StudyReport
 from consensus_bench.report.topics.outage_times import phase_rows

@@ -5,7 +5,7 @@ import pytest
 from pytest import approx
 
 import consensus_bench
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
 
 CUT_OFF = {

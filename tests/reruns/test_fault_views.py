@@ -14,10 +14,10 @@ from checking_helpers import slow_if
 
 from consensus_bench import ConfigError, load, view
 from consensus_bench.checking.soak.run import run_scenario
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.scenario import load_scenario, scenario_toml
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.reruns.stored_run import StoredTrials
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.scenario import load_scenario, scenario_toml
 from consensus_bench.simulation.calls import Call
 
 TESTS = Path(__file__).parents[1]

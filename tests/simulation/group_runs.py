@@ -6,11 +6,11 @@ from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
 
-from consensus_bench.experiments.config.resolve import Setup, prepare
-from consensus_bench.experiments.config.run_list import plan_run
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.measure import outcome
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.scenario.resolve import Setup, prepare
+from consensus_bench.scenario.run_list import plan_run
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.faults.nemesis import KINDS, SAFE
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS

@@ -13,14 +13,14 @@ from worlds import geography_of, quorum_ms
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import make_options
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.protocols.atlas import Atlas
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import Settings
-from consensus_bench.topology import load_topology
 
 SIZES = [(3, 1), (4, 1), (5, 1), (5, 2), (6, 2), (7, 1), (7, 2), (7, 3), (9, 4)]
 

@@ -23,12 +23,13 @@ import pytest
 from msgspec.structs import replace
 from worlds import NS_PER_MS, geography_of, quorum_ms, round_trip_ms
 
+from consensus_bench.inputs.latency.loading import load_topology, topology_names
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import Settings
-from consensus_bench.topology import Topology, load_topology, summarise, topology_names
+from consensus_bench.topology import Topology, summarise
 from consensus_bench.topology.deployment import resolve_sites
 
 TOLERANCE_MS = 0.01

@@ -8,7 +8,7 @@ import pytest
 from fault_worlds import latencies_ms, loaded
 
 from consensus_bench.contract import Cluster
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.protocols.common.health import LeaderHealth
 from consensus_bench.protocols.common.peers import MAX_PENALTY_NS, PeerRanking, ProbeReply
 from consensus_bench.protocols.common.steady_clock import SteadyClock

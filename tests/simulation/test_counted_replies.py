@@ -7,8 +7,8 @@ from early_responders import DirectAcks, spec
 from worlds import MS, geography, uniform
 
 from consensus_bench.contract import ClientDelays
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import NO_ERROR, run_and_check
+from consensus_bench.measure.execution import NO_ERROR, run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import NO_JITTER, Geography
 from consensus_bench.simulation.process_loading import ProcessError

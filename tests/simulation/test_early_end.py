@@ -9,13 +9,13 @@ import pytest
 from checking_helpers import slow_except
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.metrics.downtime import downtime_of
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.measure.impact import ALL, cost
+from consensus_bench.measure.metrics.downtime import downtime_of
 from consensus_bench.measure.outcome import FaultImpact
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.early_end import end_after_recovery
 from consensus_bench.simulation.world import World
 

@@ -10,11 +10,11 @@ from checking_helpers import slow_except
 from group_runs import MINI_RAFT, NINE, random_run, run, setup_of, unsettled
 
 from consensus_bench.contract import ConfigError, Context
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan_run
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.bounds import bounds
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.scenario.bounds import bounds
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan_run
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.groups.member import Member
 from consensus_bench.topology.closed_forms import leader_based_ms
 

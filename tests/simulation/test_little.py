@@ -9,13 +9,13 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from consensus_bench.experiments.config.scenario import DEFAULT_SITES
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.scenario.scenario import DEFAULT_SITES
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS, Settings
-from consensus_bench.topology import load_topology
 from consensus_bench.topology.closed_forms import epaxos_fast_ms, leader_based_ms
 
 CLIENTS, CRASH_S, END_S = 2, 31, 75

@@ -11,12 +11,12 @@ from fault_worlds import STAR, latencies_ms
 from group_runs import run
 from worlds import geography_of, quorum_ms
 
+from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.protocols.mencius import Mencius
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import Settings
-from consensus_bench.topology import load_topology
 
 
 def lone_client(topology: str, sites: list[str], site: int, out_of_order: bool = True) -> World:

@@ -10,9 +10,9 @@ from four_sites import setup_with
 from msgspec.structs import replace
 from pinned_values import as_lines, digest
 
-from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.measure.run import LeadIn
 from consensus_bench.measure.simulate import simulate
+from consensus_bench.scenario.run_list import plan
 from consensus_bench.simulation.calls import RecordedWorld
 from consensus_bench.simulation.recorder import Recorder
 from consensus_bench.simulation.world import World

@@ -6,8 +6,8 @@ import pytest
 from checking_helpers import diagonal
 from fault_worlds import PROTOCOLS, loaded
 
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.workload import Workload
 
 

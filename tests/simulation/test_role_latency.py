@@ -19,10 +19,10 @@ import numpy as np
 import pytest
 from checking_helpers import slow, slow_except
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.bounds import bounds
+from consensus_bench.scenario.bounds import bounds
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.clients import ClientSite
 from consensus_bench.simulation.world import World
 from consensus_bench.topology.closed_forms import ROUTES, read_ms

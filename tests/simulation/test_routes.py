@@ -11,11 +11,11 @@ from checking_helpers import slow_except
 from fault_worlds import MATRIX, PROTOCOLS, fsync, loaded
 from worlds import MS, geography
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.protocols.raft.raft import Raft
+from consensus_bench.scenario.bounds import bounds
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.network import NO_JITTER, Geography
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.workload import Workload

@@ -9,7 +9,7 @@ from fault_worlds import PROTOCOLS, loaded
 from worlds import MS, Toy, toy_world, uniform
 
 from consensus_bench.contract import ConfigError, PropertyViolated
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import NO_JITTER

@@ -8,7 +8,7 @@ from four_sites import setup_with
 from msgspec.structs import replace
 from pinned_values import as_lines
 
-from consensus_bench.experiments.config.run_list import plan
+from consensus_bench.scenario.run_list import plan
 from consensus_bench.simulation.faults.causes import has_healthy_quorum
 from consensus_bench.simulation.faults.kinds import KINDS, SEVERITY, RandomInputs
 from consensus_bench.simulation.faults.nemesis import Nemesis

@@ -16,7 +16,7 @@ from worlds import MS
 
 from consensus_bench.contract import Cluster
 from consensus_bench.contract.registry import make_options
-from consensus_bench.experiments.config.client_forms import cluster_at
+from consensus_bench.scenario.client_forms import cluster_at
 from consensus_bench.simulation.network import NO_JITTER, Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload

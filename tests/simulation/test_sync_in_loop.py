@@ -3,11 +3,11 @@
 import numpy as np
 import pytest
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 
 FSYNC_MS = 50
 

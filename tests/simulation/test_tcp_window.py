@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from worlds import MS, Ping, Toy, toy_world, uniform
 
-from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
+from consensus_bench.measure.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.simulation.network import TcpWindow
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.workload import Workload

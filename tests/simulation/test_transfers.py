@@ -11,8 +11,8 @@ from fault_worlds import MATRIX, Pinger, loaded, pings_received, run_toys
 from worlds import MS, geography
 
 from consensus_bench.contract import Context, Message, Snapshot
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.common.flow_control import Retention
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.transfers import Transfers

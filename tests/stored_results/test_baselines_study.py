@@ -7,7 +7,7 @@ import shutil
 import pandas as pd
 import pytest
 
-from consensus_bench.experiments.config.scenario import DEFAULT_SITES
+from consensus_bench.scenario.scenario import DEFAULT_SITES
 from tools.results import baselines, versions
 from tools.results.pages import RESULTS
 

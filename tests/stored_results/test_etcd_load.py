@@ -2,7 +2,7 @@
 
 import pytest
 
-from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.execution import measure
 from tools.results import etcd_load
 from tools.results.pages import ROOT
 

@@ -8,7 +8,7 @@ from itertools import combinations, product
 import pandas as pd
 import pytest
 
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.topology.geography import distance_km
 from tools.results import winner_runs, winners
 from tools.results.winner_runs import BASE, COLUMNS, Cell

@@ -6,8 +6,8 @@ import pandas as pd
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.tabular import parquet, parse_sheets
-from consensus_bench.tabular.numbers import decimal_mark
+from consensus_bench.inputs.tabular import parquet, parse_sheets
+from consensus_bench.inputs.tabular.numbers import decimal_mark
 
 RECORD = '{"a": 1, "b": "x"}\n'
 

@@ -3,7 +3,7 @@
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 
 TIERS = "from,to,tier,rtt_ms\nelm,fir,premium,20\nelm,fir,standard,34\nelm,oak,premium,50\nelm,oak,standard,81\n"
 SIZES = TIERS.replace("tier", "size").replace("premium", "64").replace("standard", "1500")

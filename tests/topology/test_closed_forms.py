@@ -8,7 +8,8 @@ from functools import partial
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import Topology, closed_forms, load_topology
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.topology import Topology, closed_forms
 from consensus_bench.topology.closed_forms import (
     Delays,
     best_leader,

@@ -7,8 +7,8 @@ from statistics import median
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.geography import fibre_floor_ms
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from text_checks import in_order
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.topology.deployment import abbreviate_zones, matching_sites, one_zone_each, resolve_sites
 
 AWS = load_topology("aws-2025")

@@ -4,14 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from consensus_bench.topology import (
-    Location,
-    distance_km,
-    fibre_floor_ms,
-    load_topology,
-    topology_names,
-    triangle_violations,
-)
+from consensus_bench.inputs.latency.loading import load_topology, topology_names
+from consensus_bench.topology import Location, distance_km, fibre_floor_ms, triangle_violations
 
 
 def test_distances_on_the_globe() -> None:

@@ -5,7 +5,7 @@ from itertools import permutations, product
 import pandas as pd
 import pytest
 
-from consensus_bench.topology.readers.tables import parse_table
+from consensus_bench.inputs.latency.tables import parse_table
 from consensus_bench.topology.table_format import TableFormat
 
 MATRIX = "|RTT (ms)|ash|elm|\n|---|---|---|\n|ash||20|\n|elm|21||\n"

@@ -11,9 +11,10 @@ import pandas as pd
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.tabular import files, sheet
-from consensus_bench.topology import Topology, load_topology, topology_names
-from consensus_bench.topology.readers import assembly
+from consensus_bench.inputs.latency import assembly
+from consensus_bench.inputs.latency.loading import load_topology, topology_names
+from consensus_bench.inputs.tabular import files, sheet
+from consensus_bench.topology import Topology
 
 MATRIX = ",elm,fir,oak\nelm,0,30,50\nfir,30,0,70\noak,50,70,0\n"
 

@@ -11,7 +11,7 @@ import pytest
 from text_checks import in_order
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology, topology_names
+from consensus_bench.inputs.latency.loading import load_topology, topology_names
 
 SHIPPED = Path(__file__).parents[2] / "topologies"
 

@@ -6,7 +6,7 @@ import shlex
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 
 RTT_MS = {("ash", "box"): 24, ("ash", "yew"): 48, ("box", "yew"): 60}
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 
 UNIX = (
     "--- {host} ping statistics ---\n8 packets transmitted, 2 received, {loss}% packet loss, time 7ms\n"

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology
-from consensus_bench.topology.prices import Prices, load_prices
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.inputs.latency.prices import Prices, load_prices
 
 AWS = load_topology("aws-2025")
 

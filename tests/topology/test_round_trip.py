@@ -18,7 +18,7 @@ import pytest
 from checking_helpers import slow_except
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 
 Rows = list[list[str]]
 NAMES = ("us-lab-1", "US West", "São Luís", "Salem, OR", "東京", "ns1", "10.0.0.7", "rack_4", "elm", "Dock 9", "NO")

@@ -6,7 +6,7 @@ import pandas as pd
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 
 RTT_MS = ((0, 30, 50), (30, 0, 70), (50, 70, 0))
 SITES = ("elm", "fir", "oak")

@@ -3,7 +3,7 @@
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology.readers import scale
+from consensus_bench.inputs.latency import scale
 
 UNCLEAR = "?"
 

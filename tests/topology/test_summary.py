@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from released import invoke
 
-from consensus_bench.topology import load_topology, summarise
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.topology import summarise
 from consensus_bench.topology.deployment import resolve_sites
 
 

@@ -11,7 +11,8 @@ from text_checks import mentions
 
 from consensus_bench.cli.topology import command
 from consensus_bench.contract import ConfigError
-from consensus_bench.topology import Topology, load_topology
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.topology import Topology
 
 ROUND_TRIPS = ((0.0, 68.25, 150.5), (68.25, 0.0, 201.0), (150.5, 201.0, 0.0))
 PAIRS = "Ashburn,Dublin,68.25\nAshburn,Tokyo,150.5\nDublin,Tokyo,201\n"

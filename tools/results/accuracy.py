@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 
 import pandas as pd
 
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.formatting import plural
 from consensus_bench.reproduce.experiment import MEASURED
 from consensus_bench.reproduce.report import Reproduction
 from consensus_bench.reproduce.values import Value

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import consensus_bench
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.scenario.scenario import Scenario
 from tools.results.runs import checked
 
 COMPARISONS: Final = 8

@@ -10,7 +10,7 @@ from typing import Final
 
 from PIL import Image
 
-from consensus_bench.contract.output import CHECKSUMS, writing
+from consensus_bench.files.output import CHECKSUMS, writing
 from tools.results.pages import RESULTS
 
 COLORS: Final = 128

@@ -15,19 +15,19 @@ from typing import Any, Final
 
 import pandas as pd
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.by_kind import samples_by_kind, summarise_by_kind
-from consensus_bench.experiments.metrics.latency import window_of
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.live.etcd.binary import Binary, find_etcd
 from consensus_bench.live.etcd.cluster import EtcdCluster
 from consensus_bench.live.etcd.disk import StallableDisk, check_can_stall
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.sandbox import Sandbox
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.by_kind import samples_by_kind, summarise_by_kind
+from consensus_bench.measure.metrics.latency import window_of
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world_state import Settings
 from tools.results.pages import RESULTS, ROOT, replace_block, run_parts, table
 

@@ -23,15 +23,15 @@ from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import Trace, read_trace
 from consensus_bench.contract import ChangeMembers, ConfigError, HandOver, Message
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.fields import as_text
-from consensus_bench.experiments.runs.hashed_code import CHECKERS, hash_modules
-from consensus_bench.experiments.runs.provenance import package_hash
-from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_csv
+from consensus_bench.lab.hashed_code import CHECKERS, hash_modules
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.provenance import package_hash
 from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Processes
+from consensus_bench.scenario.fields import as_text
 from tools.results.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of
 from tools.results.pages import RESULTS, ROOT, table
 

@@ -6,10 +6,8 @@ import math
 from collections.abc import Sequence
 from typing import Final
 
-from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.experiments.runs.tables import ALL
-from consensus_bench.report.common.formatting import MISSING, number
-from consensus_bench.report.common.noisy_tails import tail_mark
+from consensus_bench.folder.latency_tables import ALL
+from consensus_bench.measure.metrics.intervals import quantile
 from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.impact import (
     downtime,
@@ -17,7 +15,9 @@ from consensus_bench.report.common.outcomes.impact import (
 )
 from consensus_bench.report.common.setup.groups import with_several_groups
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.formatting import MISSING, number
 from consensus_bench.report.frames import Frame, records
+from consensus_bench.report.noisy_tails import tail_mark
 
 METRICS: Final = {
     "detect": "time until a replica reacted to the fault ('none' if no replica did)",

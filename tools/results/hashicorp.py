@@ -17,15 +17,15 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.metrics.downtime import downtime_of
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, column, latencies_ns, measured, throughput, window_of
-from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.downtime import downtime_of
+from consensus_bench.measure.metrics.latency import NS_PER_MS, column, latencies_ns, measured, throughput, window_of
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from tools.results.pages import RESULTS, ROOT, replace_block, table
 
 FOLDER: Final = RESULTS / "hashicorp"

@@ -8,7 +8,7 @@ from typing import Final
 
 import pandas as pd
 
-from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.folder.latency_tables import ALL
 from consensus_bench.simulation.faults.parsing import parse_fault
 from tools.results.pages import table
 

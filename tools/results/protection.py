@@ -7,8 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from consensus_bench.experiments.config.scenario import DEFAULT_SITES
 from consensus_bench.folder.tables import write_csv
+from consensus_bench.scenario.scenario import DEFAULT_SITES
 from tools.results.pages import RESULTS, ROOT, table
 from tools.results.runs import capacities, comparison, failover
 

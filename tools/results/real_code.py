@@ -12,15 +12,15 @@ from typing import Final
 import pandas as pd
 
 from consensus_bench.experiments.comparison.workloads import alternatives
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import window_of
-from consensus_bench.experiments.metrics.weighted import weighted_over_runs
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.folder.comparison import GIVEN, HEAVY_LOAD
 from consensus_bench.folder.tables import write_csv
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.latency import window_of
+from consensus_bench.measure.metrics.weighted import weighted_over_runs
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from tools.results.pages import RESULTS, table
 
 FILE: Final = RESULTS / "real-code/latency.csv"

@@ -11,15 +11,15 @@ from typing import Any
 
 import consensus_bench
 from consensus_bench.experiments.comparison.run import run_prepared
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.run import run_failover
-from consensus_bench.experiments.runs.manifest import RunOutcome
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.folder.throughput import NOT_SATURATED
+from consensus_bench.lab.manifest import RunOutcome
+from consensus_bench.measure.execution import measure
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 
 def checked(result: RunOutcome) -> Path:

@@ -13,7 +13,7 @@ from typing import Final
 
 from consensus_bench.checking.soak.campaign import DEFAULT_RUNS, Soak, run_soak
 from consensus_bench.checking.soak.tables import statistic_label
-from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.latency_tables import read_csv
 from tools.results.pages import RESULTS, table
 
 RUNS: Final = {"multi-paxos": 1000, "raft": 1000, "epaxos": 800}

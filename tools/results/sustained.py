@@ -13,15 +13,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import Setup, prepare
-from consensus_bench.experiments.config.run_list import run_settings, two_digits
-from consensus_bench.experiments.config.scenario import load_scenario
-from consensus_bench.experiments.metrics.backlog import backlog
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, latencies_ns
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.measure.metrics.backlog import backlog
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, latencies_ns
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Row, records
 from consensus_bench.report.load import load
 from consensus_bench.report.topics.throughput import ESTIMATED
+from consensus_bench.scenario.resolve import Setup, prepare
+from consensus_bench.scenario.run_list import run_settings, two_digits
+from consensus_bench.scenario.scenario import load_scenario
 from consensus_bench.simulation.world import World
 from tools.results.pages import RESULTS, replace_block, table
 

@@ -8,7 +8,7 @@ from typing import Any
 import pandas as pd
 
 from consensus_bench.inputs.disks.query_results import WEEK_QUERY
-from consensus_bench.report.common.formatting import seconds
+from consensus_bench.report.formatting import seconds
 from tools.results import real_code, worked_capacity, worked_leaderless, worked_paxos
 from tools.results.pages import ROOT, replace_block
 from tools.results.worked_commands import EXAMPLES

@@ -12,12 +12,12 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED, Finding, Verdict
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import run_settings
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario_of
-from consensus_bench.experiments.metrics.latency import NS_PER_S, column
-from consensus_bench.experiments.runs.measure import ANSWERED, run_and_check
+from consensus_bench.measure.execution import ANSWERED, run_and_check
+from consensus_bench.measure.metrics.latency import NS_PER_S, column
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import run_settings
+from consensus_bench.scenario.scenario import Scenario, make_scenario_of
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World

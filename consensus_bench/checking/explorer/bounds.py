@@ -8,8 +8,8 @@ from typing import Annotated, Any, ClassVar, Literal
 import msgspec
 
 from consensus_bench.contract import ChangeMembers, Command, ConfigError, HandOver, Message
-from consensus_bench.experiments.config import shared_settings as shared
-from consensus_bench.experiments.config.fields import Config, Setting
+from consensus_bench.scenario import shared_settings as shared
+from consensus_bench.scenario.fields import Config, Setting
 
 KEY = "x"
 """The key that all commands use, so that they conflict."""

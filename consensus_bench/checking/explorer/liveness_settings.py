@@ -8,8 +8,8 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.checking.explorer.bounds import Bounds
-from consensus_bench.experiments.config import shared_settings as shared
-from consensus_bench.experiments.config.fields import Config, Setting
+from consensus_bench.scenario import shared_settings as shared
+from consensus_bench.scenario.fields import Config, Setting
 
 _SHARED = Bounds.declared()
 

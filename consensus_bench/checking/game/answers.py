@@ -15,7 +15,7 @@ from consensus_bench.checking.game.primers import PRIMERS, Primer
 from consensus_bench.checking.game.stages import FIRST_STAGE, OWN_STAGE, Stage
 from consensus_bench.checking.game.tallies import Tally, tallies_of
 from consensus_bench.checking.report.reasons import distinct, reasons_of
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.formatting import plural
 from consensus_bench.report.player.scene import Scene, tone_of
 
 _MAX_REASONS: Final = 4

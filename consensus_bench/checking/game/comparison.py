@@ -16,7 +16,7 @@ from consensus_bench.checking.report.labels import command_label
 from consensus_bench.checking.report.missing_rule import first_departure
 from consensus_bench.checking.report.reasons import reasons_of
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.formatting import display_name
 
 
 class Side(msgspec.Struct, frozen=True):

@@ -20,7 +20,7 @@ from consensus_bench.checking.report.labels import command_label, timer_label
 from consensus_bench.checking.report.trace_scene import trace_scene
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.formatting import plural
 from consensus_bench.report.player.scene import Scene
 
 

@@ -23,7 +23,7 @@ from consensus_bench.checking.report.labels import command_label
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import make_options
 from consensus_bench.contract.text import joined
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.report.formatting import plural
 
 _HINT_SECONDS: Final = 1.8
 _PROPOSERS: Final = 2

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.contract.documents import read_document
+from consensus_bench.files.documents import read_document
 
 VERSION: Final = 1
 """The version of the format. A text that states none has version 1."""

@@ -18,7 +18,7 @@ from consensus_bench.checking.attacks.scheduled import Scheduled
 from consensus_bench.checking.report.missing_rule import SHIPPED, shipped_base, supported_settings
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import GROUP, find_protocol, make_options, refuse_hosted
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.formatting import display_name
 
 FIRST_STAGE: Final = "one-vote"
 OWN_STAGE: Final = "yours"

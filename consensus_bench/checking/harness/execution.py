@@ -48,7 +48,7 @@ from consensus_bench.contract import (
 from consensus_bench.contract.context import COMMIT, EXECUTE, FORGET, NOTE, PERSIST
 from consensus_bench.contract.errors import position_of
 from consensus_bench.contract.text import explain
-from consensus_bench.experiments.config.option_defaults import storable
+from consensus_bench.scenario.option_defaults import storable
 from consensus_bench.verification.acknowledged import Attempted, check_acknowledged
 from consensus_bench.verification.linearizability import LINEARIZABILITY, History
 from consensus_bench.verification.online import VALIDITY

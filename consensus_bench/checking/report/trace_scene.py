@@ -31,7 +31,7 @@ from consensus_bench.checking.report.labels import (
 from consensus_bench.checking.report.reasons import reasons_of
 from consensus_bench.contract import Command
 from consensus_bench.contract.text import joined
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.player import scene
 from consensus_bench.report.player.scene import DOWN, Arrow, Cell, Mark, Panel, Passage, Scene, State, Step, tone_of
 from consensus_bench.report.player.wording import (

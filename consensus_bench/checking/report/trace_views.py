@@ -14,7 +14,7 @@ from consensus_bench.checking.report.missing_rule import mark_missing_rule
 from consensus_bench.checking.report.trace_scene import trace_scene
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.report.common.formatting import display_name, plural
+from consensus_bench.report.formatting import display_name, plural
 from consensus_bench.report.player.scene import Scene
 
 

@@ -18,15 +18,15 @@ from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Options, ns
 from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.replica import exemption_hint
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.metrics.latency import column, rounded
+from consensus_bench.measure.metrics.latency import column, rounded
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import Crash, Partition, SlowCpu, SlowFsync, SlowLink
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 BAD_LINKS: Final = "bad-links"
 BAD_MACHINE: Final = "bad-machine"

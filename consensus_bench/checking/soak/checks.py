@@ -23,15 +23,15 @@ from consensus_bench.checking.soak.world import BOUND_S, SoakWorld
 from consensus_bench.contract import ns
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.contract.text import explain
-from consensus_bench.experiments.metrics.latency import column, rounded
-from consensus_bench.experiments.metrics.staleness import local_read_column
+from consensus_bench.measure.metrics.latency import column, rounded
+from consensus_bench.measure.metrics.staleness import local_read_column
 from consensus_bench.simulation.faults.kinds import Crash
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.verification import Check
 from consensus_bench.verification.online import CONVERGENCE, counts_by_replica
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 LIVENESS: Final = "liveness"
 LEADERSHIP: Final = "leadership"

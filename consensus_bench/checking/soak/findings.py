@@ -11,8 +11,8 @@ import msgspec
 from consensus_bench.checking.soak.failures import Failure, failure_of, minimized, shortest
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.tables import write_findings
-from consensus_bench.contract.output import publish
 from consensus_bench.contract.phases import phase
+from consensus_bench.files.output import publish
 from consensus_bench.folder.manifest_file import MANIFEST
 from consensus_bench.lab.output_folder import OutputFolder
 

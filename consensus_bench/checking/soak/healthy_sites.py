@@ -14,13 +14,13 @@ from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Options, ns
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.replica import exemption_hint
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.metrics.latency import column, rounded
+from consensus_bench.measure.metrics.latency import column, rounded
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.kinds import Crash, Partition
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 HEALTHY_SITES: Final = "healthy sites"
 ONE_WAY_CUTS: Final = "one-way-cuts"

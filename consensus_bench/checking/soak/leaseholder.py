@@ -21,8 +21,9 @@ from consensus_bench.checking.soak.faults import changes_members
 from consensus_bench.checking.soak.scenarios import MEMBERS_CHANGED, Fixed, accepts
 from consensus_bench.contract import Replica
 from consensus_bench.contract.options import accepted_options, option_value
-from consensus_bench.experiments.config.roles import has_role
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.scenario.roles import has_role
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import (
     ChangeMembers,
@@ -39,7 +40,6 @@ from consensus_bench.simulation.faults.kinds import (
 )
 from consensus_bench.simulation.faults.validation import ELECTED
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.topology import load_topology
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.matrix import split_zone
 

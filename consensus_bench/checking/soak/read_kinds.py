@@ -8,12 +8,12 @@ from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER
 from consensus_bench.checking.soak.scenarios import read_modes
 from consensus_bench.contract import Options, Replica
 from consensus_bench.contract.options import option_value
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.operations import KIND_CODES, NEVER
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 _WITH_FOLLOWER_READS: Final = ("index", "lease")
 _AT_ISOLATED_LEADER: Final = "lease reads at an isolated leader"

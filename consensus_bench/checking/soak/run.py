@@ -25,11 +25,11 @@ from consensus_bench.checking.soak.world import BOUND_S, SoakWorld
 from consensus_bench.contract import Position
 from consensus_bench.contract.registry import find_protocol, parse_options
 from consensus_bench.contract.text import Explained
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.measure import ANSWERED, run_and_check
+from consensus_bench.measure.execution import ANSWERED, run_and_check
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.recorder import Recorded, Recorder
@@ -38,7 +38,7 @@ from consensus_bench.simulation.world_state import SECOND_NS, Settings
 from consensus_bench.verification import Check
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 DRAIN_S: Final = 120.0
 """How long clients wait for outstanding responses after the load ends, unless the liveness deadline is later."""

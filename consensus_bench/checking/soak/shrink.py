@@ -14,7 +14,7 @@ import msgspec
 from consensus_bench.checking.harness.shrinking import ddmin
 from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.kinds import ClockDrift
 
 MAX_RUNS: Final = 600

@@ -15,11 +15,11 @@ from typing import Final, TypeAlias
 
 from consensus_bench.contract import Cluster, ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
-from consensus_bench.experiments.config.client_forms import cluster_at, latencies_ms
-from consensus_bench.experiments.config.conditions import may_move_replicas
-from consensus_bench.experiments.config.entries import ProtocolEntry
-from consensus_bench.experiments.config.resolve import Setup, topology_of
-from consensus_bench.experiments.runs.bounds import smallest_quorum
+from consensus_bench.scenario.bounds import smallest_quorum
+from consensus_bench.scenario.client_forms import cluster_at, latencies_ms
+from consensus_bench.scenario.conditions import may_move_replicas
+from consensus_bench.scenario.entries import ProtocolEntry
+from consensus_bench.scenario.resolve import Setup, topology_of
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import Delays, best_leader, entry_replica
 from consensus_bench.topology.deployment import distinct_sites

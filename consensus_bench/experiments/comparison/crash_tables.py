@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.experiments.comparison.crash_trials import timed_operations
 from consensus_bench.experiments.comparison.leader_crash import BEFORE_S
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.metrics.latency import NS_PER_S, column
-from consensus_bench.experiments.runs.tables import ALL, Row
 from consensus_bench.folder.comparison import RECOVERIES
+from consensus_bench.folder.latency_tables import ALL, Row
 from consensus_bench.folder.tables import Csv, Tables
+from consensus_bench.measure.metrics.latency import NS_PER_S, column
 from consensus_bench.measure.outcome import FaultImpact, Finished
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.resolve import Setup
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 CRASH: Final = ("protocol", "seed", "site", "downtime_ms", "before_ms", "after_ms", "duration_s")
 CRASH_TIMELINE: Final = ("protocol", "time_s", "throughput_ops")

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from consensus_bench.experiments.comparison.results import Comparison
-from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.lab.lab import Lab
+from consensus_bench.scenario.resolve import Setup
 
 _Listener: TypeAlias = Callable[[Path, dict[str, Any]], None]
 

@@ -7,10 +7,10 @@ from typing import NamedTuple, Self
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import Setup
 from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.outcome import Finished
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.resolve import Setup
 
 
 class Variant(NamedTuple):

@@ -13,9 +13,9 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import Ballot, Command, ConfigError, ns
-from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.folder.elections import Decision
 from consensus_bench.lab.pool import in_order
+from consensus_bench.measure.metrics.intervals import quantile
 from consensus_bench.simulation.events import NORMAL, Alarm, Delivery
 from consensus_bench.simulation.hot_path import SimulatorContext
 from consensus_bench.simulation.machine import Machine

@@ -9,9 +9,13 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
-from consensus_bench.contract.shell import quoted
-from consensus_bench.experiments.config.contradictions import warn_of_contradictions
-from consensus_bench.experiments.config.elections import (
+from consensus_bench.experiments.elections.trial import Trial
+from consensus_bench.files.shell import quoted
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.inputs.notices import Doubt, table_doubts, warn_once
+from consensus_bench.migrations.scenarios import SCENARIO_VERSION
+from consensus_bench.scenario.contradictions import warn_of_contradictions
+from consensus_bench.scenario.elections import (
     DEFAULT_ONE_WAY,
     Elections,
     Range,
@@ -19,14 +23,10 @@ from consensus_bench.experiments.config.elections import (
     check_range,
     one_way_bounds,
 )
-from consensus_bench.experiments.config.input_names import without_copied_paths
-from consensus_bench.experiments.config.memory_limit import check_cluster
-from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
-from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.elections.trial import Trial
-from consensus_bench.inputs.notices import Doubt, table_doubts, warn_once
-from consensus_bench.migrations.scenarios import SCENARIO_VERSION
-from consensus_bench.topology import load_topology
+from consensus_bench.scenario.input_names import without_copied_paths
+from consensus_bench.scenario.memory_limit import check_cluster
+from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
+from consensus_bench.scenario.toml import to_toml
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 

@@ -21,7 +21,7 @@ import msgspec
 from consensus_bench.contract import Cluster, Command, Message, Options, Replica, ns
 from consensus_bench.contract.context import BROADCAST, BROADCAST_UNSYNCED, SEND, SEND_UNSYNCED
 from consensus_bench.contract.steps import Deliver, Input, Request, Start, step, write
-from consensus_bench.experiments.config.elections import Range
+from consensus_bench.scenario.elections import Range
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.events import NORMAL, Alarm
 from consensus_bench.simulation.hot_path import SimulatorContext

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.runs.limits import Limit
+from consensus_bench.measure.limits import Limit
+from consensus_bench.scenario.resolve import Setup
 
 
 def refuse_gap_limit(setup: Setup, limit: Limit, instead: str) -> None:

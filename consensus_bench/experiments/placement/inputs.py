@@ -13,25 +13,25 @@ from msgspec.structs import replace
 
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.registry import refuse_counting, split_entry
-from consensus_bench.experiments.config.flag_values import listed, names
-from consensus_bench.experiments.config.planning import Planning
-from consensus_bench.experiments.config.scenario import MIN_REPLICAS
-from consensus_bench.experiments.metrics.by_kind import check_kind
 from consensus_bench.experiments.placement.steady_state import LIMITED
-from consensus_bench.experiments.runs.limits import Limit, parse_limits
 from consensus_bench.folder.plan.conditions import slowest_member
 from consensus_bench.folder.plan.system_settings import SYSTEMS
 from consensus_bench.inputs.disks.measurement import Measurement
 from consensus_bench.inputs.disks.stalls import Stalls
+from consensus_bench.inputs.latency.loading import named_region
 from consensus_bench.inputs.notices import note_reading
+from consensus_bench.inputs.tabular.numbers import float_or_nan
+from consensus_bench.measure.limits import Limit, parse_limits
+from consensus_bench.measure.metrics.by_kind import check_kind
+from consensus_bench.scenario.flag_values import listed, names
+from consensus_bench.scenario.placement import LEADER_BASED, LEADERLESS, Demand, ReadMode, region_of, zoned_regions
+from consensus_bench.scenario.planning import Planning
+from consensus_bench.scenario.scenario import MIN_REPLICAS
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
-from consensus_bench.tabular.numbers import float_or_nan
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
 from consensus_bench.topology.deployment import join_names, resolve_sites, split_share
-from consensus_bench.topology.loading import named_region
-from consensus_bench.topology.placement import LEADER_BASED, LEADERLESS, Demand, ReadMode, region_of, zoned_regions
 from consensus_bench.topology.placement_roles import NO_ROLES, RoleSites
 
 _BEST: Final = re.compile(r"best(?::([1-9]))?")

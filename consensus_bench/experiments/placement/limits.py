@@ -7,14 +7,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import main_settings
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.placement.steady_state import closed_form_verdicts, saved_scenario, simulated_verdicts
-from consensus_bench.experiments.runs.etcd_database import ETCD_PRESET, database_pauses_ms, with_database
+from consensus_bench.folder.etcd_database import ETCD_PRESET, database_pauses_ms, with_database
 from consensus_bench.folder.plan.results import Plan
 from consensus_bench.lab.lab import Lab
-from consensus_bench.topology.placement import Deployment, Placement
+from consensus_bench.scenario.placement import Deployment, Placement
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import main_settings
+from consensus_bench.scenario.scenario import make_scenario
 
 
 def with_verdicts(plan: Plan, placement: Placement, lab: Lab | None = None) -> tuple[Plan, list[str]]:

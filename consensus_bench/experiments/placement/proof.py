@@ -7,7 +7,6 @@ from collections.abc import Sequence
 
 import msgspec
 
-from consensus_bench.experiments.config.scenario import MIN_REPLICAS
 from consensus_bench.experiments.placement.failure_trials import simulated_failures, simulated_leader_crash
 from consensus_bench.experiments.placement.limits import with_verdicts
 from consensus_bench.experiments.placement.ranking import Ranking
@@ -18,11 +17,12 @@ from consensus_bench.experiments.placement.steady_state import kind_shares, save
 from consensus_bench.experiments.placement.system_downtime import Clients, system_downtimes, worst_region_loss
 from consensus_bench.experiments.placement.traffic import monthly_traffic, traffic_of
 from consensus_bench.experiments.placement.validation import validate
-from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.folder.plan.results import NamedProtocols, Plan, Validation
 from consensus_bench.folder.plan.system_settings import at_default
 from consensus_bench.lab.lab import Lab
-from consensus_bench.topology.placement import Demand, Deployment, Placement
+from consensus_bench.measure.limits import Limit
+from consensus_bench.scenario.placement import Demand, Deployment, Placement
+from consensus_bench.scenario.scenario import MIN_REPLICAS
 
 
 def proven(lab: Lab, request: PlanRequest, ranking: Ranking) -> Plan:

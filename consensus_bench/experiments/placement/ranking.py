@@ -9,17 +9,17 @@ from typing import Any, NamedTuple
 import msgspec
 
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.config.contradictions import warn_of_contradictions, with_lower_rtts
-from consensus_bench.experiments.config.planning import Planning
 from consensus_bench.experiments.placement.inputs import scraped_rate
 from consensus_bench.experiments.placement.limits import with_verdicts
 from consensus_bench.experiments.placement.request import PlanRequest
 from consensus_bench.experiments.placement.steady_state import kind_shares
-from consensus_bench.experiments.runs.limits import warn_of_short_tails
 from consensus_bench.folder.plan.results import DEFAULT_RATE, NamedProtocols, Plan
 from consensus_bench.folder.plan.timeouts import max_rtt_for, timeouts_for
 from consensus_bench.lab.cpu_limit import cores
-from consensus_bench.topology.placement import Deployment, Placement, Search
+from consensus_bench.measure.limits import warn_of_short_tails
+from consensus_bench.scenario.contradictions import warn_of_contradictions, with_lower_rtts
+from consensus_bench.scenario.placement import Deployment, Placement, Search
+from consensus_bench.scenario.planning import Planning
 
 
 class Ranking(NamedTuple):

@@ -10,23 +10,23 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.experiments.config.ignored import ignored_fields
-from consensus_bench.experiments.config.planning import Planning
-from consensus_bench.experiments.config.profile_tables import resolved, with_measurement
-from consensus_bench.experiments.config.scenario import MIN_REPLICAS
 from consensus_bench.experiments.placement import inputs
 from consensus_bench.experiments.placement.steady_state import latency_limit
-from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.folder.plan.system_settings import SYSTEMS
 from consensus_bench.inputs.disks.stalls import Stalls
+from consensus_bench.inputs.latency.loading import load_topology, named_region
+from consensus_bench.inputs.latency.prices import Prices, load_prices
+from consensus_bench.measure.limits import Limit
+from consensus_bench.scenario.ignored import ignored_fields
+from consensus_bench.scenario.placement import LEADER_BASED, LEADERLESS, Demand, Placement
+from consensus_bench.scenario.planning import Planning
+from consensus_bench.scenario.profile_tables import resolved, with_measurement
+from consensus_bench.scenario.scenario import MIN_REPLICAS
 from consensus_bench.simulation.profiles import Profile
-from consensus_bench.topology import Topology, load_topology
+from consensus_bench.topology import Topology
 from consensus_bench.topology.geography import too_close
-from consensus_bench.topology.loading import named_region
 from consensus_bench.topology.matrix import ZONE_RTT_MS
-from consensus_bench.topology.placement import LEADER_BASED, LEADERLESS, Demand, Placement
 from consensus_bench.topology.placement_roles import RoleSites
-from consensus_bench.topology.prices import Prices, load_prices
 
 _NO_ROLES_REASON: Final = "all its replicas vote and order commands, so it has no witnesses or learners"
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from consensus_bench.experiments.placement.traffic import traffic_per_operation
 from consensus_bench.folder.plan.results import RoleEffect, Traffic
 from consensus_bench.lab.lab import Lab
-from consensus_bench.topology.placement import Deployment, Placement, region_of
+from consensus_bench.scenario.placement import Deployment, Placement, region_of
 
 
 def role_effects(lab: Lab, placement: Placement, deployment: Deployment, size: int | None) -> Iterator[RoleEffect]:

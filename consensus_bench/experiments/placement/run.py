@@ -7,23 +7,23 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from consensus_bench.contract.output import RESULTS_CSV, check_output, images
-from consensus_bench.experiments.config.scenario import scenario_toml
 from consensus_bench.experiments.placement.proof import proven
 from consensus_bench.experiments.placement.ranking import Ranking
 from consensus_bench.experiments.placement.request import PlanRequest
 from consensus_bench.experiments.placement.simulate import Unfinished
 from consensus_bench.experiments.placement.steady_state import saved_scenario
-from consensus_bench.experiments.runs.provenance import code_state_of, sources_hash
-from consensus_bench.experiments.runs.used_inputs import UsedInputs
+from consensus_bench.files.output import RESULTS_CSV, check_output, images
 from consensus_bench.folder.plan.results import Plan
 from consensus_bench.folder.plan.system_settings import SYSTEMS
 from consensus_bench.folder.tables import Results, Tables
+from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.lab.conduct import conduct
 from consensus_bench.lab.lab import Lab, Progress
 from consensus_bench.lab.output_folder import OutputFolder, check_folder_matches
+from consensus_bench.lab.provenance import code_state_of, sources_hash
 from consensus_bench.lab.workers import Processes
-from consensus_bench.topology.placement import Deployment
+from consensus_bench.scenario.placement import Deployment
+from consensus_bench.scenario.scenario import scenario_toml
 
 RAFT_PLAN: Final = "plan-raft.toml"
 """The scenario file of the best Raft deployment. It is written even if Raft is not among the compared protocols."""

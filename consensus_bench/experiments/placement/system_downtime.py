@@ -9,18 +9,18 @@ from typing import Final, NamedTuple
 import msgspec
 
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
-from consensus_bench.experiments.metrics.downtime import downtime_of
-from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.experiments.placement.trials import Loss, simulate_losses, violated_in
 from consensus_bench.folder.plan.conditions import Conditions
 from consensus_bench.folder.plan.system_settings import SystemDowntime, SystemSettings
 from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.metrics.downtime import downtime_of
+from consensus_bench.measure.metrics.intervals import quantile
 from consensus_bench.measure.outcome import Finished
+from consensus_bench.scenario.placement import Demand, Deployment, failure_region
+from consensus_bench.scenario.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route, majority
-from consensus_bench.topology.placement import Demand, Deployment, failure_region
 
 
 class Clients(NamedTuple):

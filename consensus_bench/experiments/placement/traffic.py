@@ -16,18 +16,18 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract.phases import phase
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario, merged
 from consensus_bench.experiments.placement.simulate import Unfinished, bypassing_learners, scenario_of
 from consensus_bench.folder.plan.etcd_timeout import MONTH
 from consensus_bench.folder.plan.results import Flows, Traffic
+from consensus_bench.inputs.latency.loading import named_region
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.store import Store
 from consensus_bench.measure.traffic import CountedRun, Flow, bytes_per_operation
+from consensus_bench.scenario.placement import Demand, Deployment, region_of
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario, merged
 from consensus_bench.topology import Topology
-from consensus_bench.topology.loading import named_region
-from consensus_bench.topology.placement import Demand, Deployment, region_of
 
 MILLION: Final = 1_000_000
 GB: Final = 1e9

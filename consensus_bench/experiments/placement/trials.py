@@ -7,9 +7,6 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.config.failover import DEFAULT_PRECISION, DEFAULT_TRIALS, prepare_failover
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.scenario import merged
 from consensus_bench.experiments.failover.stopping import Precision, plan_trials
 from consensus_bench.experiments.failover.trial import probed_trials
 from consensus_bench.experiments.placement.simulate import Unfinished, bypassing_learners, retargeted, scenario_of
@@ -19,8 +16,11 @@ from consensus_bench.folder.plan.timeouts import DEFAULTS, Timeouts
 from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.outcome import Finished
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.failover import DEFAULT_PRECISION, DEFAULT_TRIALS, prepare_failover
+from consensus_bench.scenario.placement import Demand, Deployment
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.scenario.scenario import merged
 from consensus_bench.topology import Topology
-from consensus_bench.topology.placement import Demand, Deployment
 
 ELECTION_TRIALS: Final = 40
 """The first trials of a loss that includes the leader. Any other lasts a fixed number of client timeouts, and starts

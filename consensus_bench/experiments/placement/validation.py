@@ -7,18 +7,18 @@ from collections.abc import Callable, Sequence
 from statistics import fmean, median
 from typing import Final
 
-from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.experiments.failover.stopping import recovery_in
-from consensus_bench.experiments.metrics.downtime import Recovery, downtime_of
 from consensus_bench.experiments.placement.trials import Loss, simulate_losses, violated_in
 from consensus_bench.folder.plan.conditions import Conditions
 from consensus_bench.folder.plan.results import Validation
 from consensus_bench.folder.plan.timeouts import DEFAULTS, timeouts_for
 from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.metrics.downtime import Recovery, downtime_of
 from consensus_bench.measure.outcome import Finished
+from consensus_bench.scenario.placement import Demand, Deployment, failure_region
+from consensus_bench.scenario.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import majority
-from consensus_bench.topology.placement import Demand, Deployment, failure_region
 
 LEADER: Final = ""
 """The label of a leader crash. Other losses are labelled with the region that fails."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 
-from consensus_bench.experiments.metrics.weighted import mean_of_sites
 from consensus_bench.folder.study import FAULT_LATENCIES
 from consensus_bench.measure.impact import ALL
+from consensus_bench.measure.metrics.weighted import mean_of_sites
 from consensus_bench.measure.outcome import FaultImpact
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.kinds import Crash

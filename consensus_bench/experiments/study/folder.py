@@ -12,35 +12,35 @@ from typing import Any, NamedTuple
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.input_records import relative_name
-from consensus_bench.contract.output import check_output, writing
-from consensus_bench.contract.shell import quoted
 from consensus_bench.contract.user_code import pinned
-from consensus_bench.experiments.config.chosen import CHOSEN, stated_values
-from consensus_bench.experiments.config.ignored import for_manifest
-from consensus_bench.experiments.config.profile_tables import resolved
-from consensus_bench.experiments.config.scenario import Scenario, read_toml, scenario_toml
-from consensus_bench.experiments.config.study import KIND, StudyOptions
-from consensus_bench.experiments.metrics.intervals import MAX_RUNS, more_seeds
-from consensus_bench.experiments.runs.in_memory import held_in
-from consensus_bench.experiments.runs.manifest import SCENARIO_FILE, RunOutcome, Violation
-from consensus_bench.experiments.runs.measure import NO_ERROR
-from consensus_bench.experiments.runs.other_releases import other_release
-from consensus_bench.experiments.runs.patches import patches_of
-from consensus_bench.experiments.runs.provenance import versions
 from consensus_bench.experiments.study.parts import Part, latency_parts
 from consensus_bench.experiments.study.spec import Study, identity_of, more_for_precision, violation
 from consensus_bench.experiments.study.store import write_results
+from consensus_bench.files.input_records import relative_name
+from consensus_bench.files.output import check_output, writing
+from consensus_bench.files.shell import quoted
 from consensus_bench.folder.files import STUDY_FILES
-from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
+from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, Violation, read_manifest, write_manifest
+from consensus_bench.folder.other_releases import other_release
 from consensus_bench.folder.study import RESULTS, RUN_FILES, SHARD_TABLE, how_to_finish, stored_keys, stored_result
 from consensus_bench.folder.tables import write_tables
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.in_memory import held_in
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.lock import is_unlocked, locked
+from consensus_bench.lab.manifest import RunOutcome
 from consensus_bench.lab.output_folder import FOLDER, different, named_folders, new_folder
+from consensus_bench.lab.patches import patches_of
+from consensus_bench.lab.provenance import versions
 from consensus_bench.lab.store import Store
+from consensus_bench.measure.execution import NO_ERROR
+from consensus_bench.measure.metrics.intervals import MAX_RUNS, more_seeds
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+from consensus_bench.scenario.chosen import CHOSEN, stated_values
+from consensus_bench.scenario.ignored import for_manifest
+from consensus_bench.scenario.profile_tables import resolved
+from consensus_bench.scenario.scenario import Scenario, read_toml, scenario_toml
+from consensus_bench.scenario.study import KIND, StudyOptions
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
 

@@ -14,19 +14,20 @@ from typing import Any
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.foreign_code import foreign_code
-from consensus_bench.experiments.config.resolve import topology_of
-from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.study.parts import Part, election_inputs, portable, search_inputs
 from consensus_bench.experiments.study.spec import Study, prepare_study
 from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.measure.run import Run
 from consensus_bench.migrations.nested import setting_tables
 from consensus_bench.migrations.studies import RUN_NAMES, RunNames
+from consensus_bench.scenario.foreign_code import foreign_code
+from consensus_bench.scenario.resolve import topology_of
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import Profile, find_profile
-from consensus_bench.topology import Topology, load_topology
+from consensus_bench.topology import Topology
 
 
 def replanned(manifest: Mapping[str, Any]) -> Study | None:

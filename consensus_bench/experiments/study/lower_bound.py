@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from consensus_bench.experiments.metrics.plausibility import beats_bound, independent_samples, jitter_cv
-from consensus_bench.experiments.runs.bounds import WriteQuorum
-from consensus_bench.experiments.runs.tables import SUMMARY, Row
+from consensus_bench.folder.latency_tables import SUMMARY, Row
+from consensus_bench.measure.metrics.plausibility import beats_bound, independent_samples, jitter_cv
+from consensus_bench.scenario.bounds import WriteQuorum
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import ChangeMembers
 from consensus_bench.simulation.world_state import Settings

@@ -14,28 +14,11 @@ import msgspec
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import find_protocol, make_options, user_digest
 from consensus_bench.experiments.comparison.scorecard import has_unanswered, leader_changes
-from consensus_bench.experiments.config import elections, failover, throughput
-from consensus_bench.experiments.config.command_line import replay_command
-from consensus_bench.experiments.config.ignored import warn_of_tiny_timeouts
-from consensus_bench.experiments.config.input_names import Input
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.config.run_list import plan, plan_run
-from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.experiments.failover.run import reported_checks, trial_command
 from consensus_bench.experiments.failover.tables import rows_of_trial
 from consensus_bench.experiments.failover.trial import timed_trials
-from consensus_bench.experiments.metrics.election_spread import SPREAD_COLUMN, election_spread_ms
-from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
-from consensus_bench.experiments.metrics.treatment import injected_faults
-from consensus_bench.experiments.runs.bounds import WriteQuorum, write_quorum
-from consensus_bench.experiments.runs.manifest import manifest_settings, single_run_scenario
-from consensus_bench.experiments.runs.measure import NO_ERROR
-from consensus_bench.experiments.runs.provenance import package_hash, process_source_digest
-from consensus_bench.experiments.runs.tables import ALL, PER_COMMIT, SUMMARY, costs_per_commit, rows_of_run
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.experiments.runs.user_protocols import values_digest
 from consensus_bench.experiments.study.fault_latencies import latencies_by_site
 from consensus_bench.experiments.study.lower_bound import below_bound_cell
 from consensus_bench.experiments.study.run_columns import RUN_COLUMNS, cells_by_site, outage_ms
@@ -48,13 +31,30 @@ from consensus_bench.experiments.throughput.tables import Maximum, all_up_to_dat
 from consensus_bench.folder import elections as election_tables
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
 from consensus_bench.folder.failover import FAILOVER
+from consensus_bench.folder.latency_tables import ALL, PER_COMMIT, SUMMARY, costs_per_commit, rows_of_run
 from consensus_bench.folder.study import FAULT_LATENCIES, TOLERATED_COLUMN, Values
 from consensus_bench.folder.throughput import CAUSE
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.manifest import manifest_settings, single_run_scenario
 from consensus_bench.lab.pool import cancelled
+from consensus_bench.lab.provenance import package_hash, process_source_digest
 from consensus_bench.lab.store import Store
+from consensus_bench.lab.user_protocols import values_digest
+from consensus_bench.measure.execution import NO_ERROR
+from consensus_bench.measure.metrics.election_spread import SPREAD_COLUMN, election_spread_ms
+from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
+from consensus_bench.measure.metrics.treatment import injected_faults
 from consensus_bench.measure.run import Run, digest
+from consensus_bench.scenario import elections, failover, throughput
+from consensus_bench.scenario.bounds import WriteQuorum, write_quorum
+from consensus_bench.scenario.command_line import replay_command
+from consensus_bench.scenario.ignored import warn_of_tiny_timeouts
+from consensus_bench.scenario.input_names import Input
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.scenario.run_list import plan, plan_run
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification import Check
 

@@ -7,17 +7,17 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from consensus_bench.experiments.comparison.scorecard import POPULATION_COLUMNS, populations
-from consensus_bench.experiments.metrics.downtime import longest_outage_ms
-from consensus_bench.experiments.metrics.latency import column, fast_share, measured, window_of
-from consensus_bench.experiments.runs.tables import ALL, BUSIEST, OF_REPLICA, busiest_resource, replica_cells
+from consensus_bench.folder.latency_tables import ALL, BUSIEST, OF_REPLICA, busiest_resource, replica_cells
 from consensus_bench.measure.impact import trial_events
+from consensus_bench.measure.metrics.downtime import longest_outage_ms
+from consensus_bench.measure.metrics.latency import column, fast_share, measured, window_of
 from consensus_bench.measure.outcome import Numbers
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.effects import Injected
 from consensus_bench.simulation.world_state import Settings
 
 if TYPE_CHECKING:
-    from consensus_bench.experiments.metrics.latency import Table
+    from consensus_bench.measure.metrics.latency import Table
 
 RUN_COLUMNS: Final = ("fast_share", "commits", *OF_REPLICA, *BUSIEST, *POPULATION_COLUMNS)
 

@@ -17,10 +17,10 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import Setup
-from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.folder.contention import drawn_operations
 from consensus_bench.folder.throughput import BUSY
+from consensus_bench.measure.probes import Probe
+from consensus_bench.scenario.resolve import Setup
 from consensus_bench.simulation.workload import Workload
 
 STEP: Final = 2.0

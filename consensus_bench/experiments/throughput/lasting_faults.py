@@ -11,9 +11,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.latency import NS_PER_S
-from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.plan import MAX_SECONDS, Search, at_least
+from consensus_bench.measure.metrics.latency import NS_PER_S
+from consensus_bench.measure.probes import Probe
 from consensus_bench.measure.run import LeadIn, Run
 from consensus_bench.simulation.faults.kinds import Fault
 

@@ -6,14 +6,14 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.config.profile_tables import resolved
 from consensus_bench.folder.plan.system_settings import SystemSettings
 from consensus_bench.folder.plan.timeouts import Timeouts
 from consensus_bench.inputs.disks.members import MEMBER
+from consensus_bench.scenario.placement import Deployment
+from consensus_bench.scenario.profile_tables import resolved
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.deployment import matching_sites
-from consensus_bench.topology.placement import Deployment
 
 
 class Conditions(NamedTuple):

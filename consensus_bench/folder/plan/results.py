@@ -8,9 +8,6 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from consensus_bench.experiments.config.scenario import MIN_REPLICAS
-from consensus_bench.experiments.config.shared_settings import FAILOVER_TIMEOUT_MS
-from consensus_bench.experiments.runs.limits import Limit, LimitVerdict
 from consensus_bench.folder.plan.conditions import Conditions
 from consensus_bench.folder.plan.etcd_timeout import Choice, choose
 from consensus_bench.folder.plan.failures import Failure
@@ -24,13 +21,16 @@ from consensus_bench.folder.plan.system_settings import (
 )
 from consensus_bench.folder.plan.timeouts import Timeouts, farthest_pair, timeouts_for
 from consensus_bench.inputs.disks.stalls import Stalls
+from consensus_bench.inputs.latency.loading import named_region
+from consensus_bench.inputs.latency.prices import Prices, is_on_aws
 from consensus_bench.inputs.notices import table_doubts
+from consensus_bench.measure.limits import Limit, LimitVerdict
+from consensus_bench.scenario.placement import Deployment, Loss, Objective, ReadMode, Search, region_of
+from consensus_bench.scenario.scenario import MIN_REPLICAS
+from consensus_bench.scenario.shared_settings import FAILOVER_TIMEOUT_MS
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
-from consensus_bench.topology.loading import named_region
-from consensus_bench.topology.placement import Deployment, Loss, Objective, ReadMode, Search, region_of
-from consensus_bench.topology.prices import Prices, is_on_aws
 
 TRIALS: Final = 3
 """Trials per fault. A plan needs only the approximate downtime."""

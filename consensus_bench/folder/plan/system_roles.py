@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.topology.loading import named_region
-from consensus_bench.topology.placement import ReadMode
+from consensus_bench.inputs.latency.loading import named_region
+from consensus_bench.scenario.placement import ReadMode
 
 
 class Layout(NamedTuple):

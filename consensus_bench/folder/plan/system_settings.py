@@ -21,8 +21,8 @@ from consensus_bench.folder.plan.system_roles import (
     vault_features,
 )
 from consensus_bench.folder.plan.timeouts import MIN_ELECTION_MS, ROUND_TRIPS, Timeouts
+from consensus_bench.scenario.placement import Deployment, ReadMode
 from consensus_bench.topology.closed_forms import Route
-from consensus_bench.topology.placement import Deployment, ReadMode
 
 ETCD_DEFAULT_MS: Final = 1000
 ETCD_MAX_ELECTION_MS: Final = 50_000

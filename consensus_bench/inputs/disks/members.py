@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.shell import quoted
+from consensus_bench.files.shell import quoted
 from consensus_bench.topology.deployment import matching_sites
 from consensus_bench.topology.matrix import Topology
 

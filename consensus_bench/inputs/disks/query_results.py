@@ -8,7 +8,7 @@ import re
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.shell import quoted
+from consensus_bench.files.shell import quoted
 from consensus_bench.inputs.disks.time_series import UNTIMED, TimeSeries, in_seconds
 
 WEEK_QUERY: Final = "curl -fsS http://localhost:9090/api/v1/query -o week.json --data-urlencode " + quoted(

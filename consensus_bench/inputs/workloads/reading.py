@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from consensus_bench.contract.input_records import Quoting, given_name, without_quotes
+from consensus_bench.files.input_records import Quoting, given_name, without_quotes
 from consensus_bench.inputs.notices import note_reading, warn_and_keep
 from consensus_bench.inputs.workloads.sources import ycsb_of
 from consensus_bench.inputs.workloads.trace_replay import Replay

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.input_records import given_name, place_of, record_of, without_quotes
+from consensus_bench.files.input_records import given_name, place_of, record_of, without_quotes
 from consensus_bench.inputs.workloads.trace_file import TraceFile
 from consensus_bench.simulation.workload_trace import ROW_FIELDS
 

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.input_records import NotRecorded, Quoting, given_name
+from consensus_bench.files.input_records import NotRecorded, Quoting, given_name
 from consensus_bench.inputs.notices import Doubt, warn_and_keep
 from consensus_bench.inputs.workloads.sources import layout_of, replay_seconds, trace_end_s, trace_of, with_layout
 from consensus_bench.inputs.workloads.trace_file import NO_SIZE, TraceFile

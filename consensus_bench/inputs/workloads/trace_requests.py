@@ -8,11 +8,11 @@ from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from typing import Final
 
+from consensus_bench.inputs.tabular import Row
 from consensus_bench.inputs.workloads.trace_cells import words_of
 from consensus_bench.inputs.workloads.trace_columns import Column
 from consensus_bench.inputs.workloads.trace_layout import flag
 from consensus_bench.inputs.workloads.trace_table import TraceTable
-from consensus_bench.tabular import Row
 
 _REQUEST_ID: Final = re.compile(
     r"(?:.* )?(?:request|req|audit|call|rpc|op|operation|correlation|trace|span) ?(?:id|uid|uuid|no|number)"

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.topology.loading import known_location, known_locations
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.inputs.latency.loading import known_location, known_locations
 from consensus_bench.topology.matrix import names_in, place_words, split_zone
 
 

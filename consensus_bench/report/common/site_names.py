@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.outage_causes import SITES_OF_CAUSE
+from consensus_bench.measure.metrics.outage_causes import SITES_OF_CAUSE
 from consensus_bench.simulation.faults.kinds import ChangeMembers, Fault, HandOver
 
 Named: TypeAlias = Callable[[str], str]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
-from consensus_bench.experiments.metrics.intervals import quantile
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES, SURVIVING_WAIT, WAITS
+from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.measure.metrics.intervals import quantile
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, with_local_reads
 from consensus_bench.report.common.outcomes.fault_site import MOST_USERS
 from consensus_bench.report.common.outcomes.impact import times_by_seed

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs.typed_manifest import Deviation
 from consensus_bench.folder.comparison import KEY_SETTINGS, RECOVERIES
-from consensus_bench.report.common.formatting import plural
-from consensus_bench.report.common.notes import condition
+from consensus_bench.folder.typed_manifest import Deviation
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.report.formatting import plural
 from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.notes import condition
 
 _LEFT_OUT: Final = {"faults": "the listed faults", "nemesis": "the random faults", "processes": "the user processes"}
 _Parts = Mapping[str, Sequence[Deviation]]

@@ -8,9 +8,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.intervals import quantile
-from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.metrics.plausibility import RESPONDS_EARLY
 from consensus_bench.folder.comparison import (
     FAILOVER_TAIL,
     RECOVERIES,
@@ -19,7 +16,9 @@ from consensus_bench.folder.comparison import (
     SURVIVING_WAIT,
     WAITS,
 )
-from consensus_bench.report.common.notes import as_notes, condition
+from consensus_bench.measure.metrics.intervals import quantile
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.measure.metrics.plausibility import RESPONDS_EARLY
 from consensus_bench.report.common.outcomes.caveats import failover_best_case
 from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE
 from consensus_bench.report.common.outcomes.fault_site import users_at
@@ -55,6 +54,7 @@ from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Measure, Row, Topic
+from consensus_bench.report.notes import as_notes, condition
 from consensus_bench.report.samples import MILESTONES, with_milestones
 from consensus_bench.report.topics.downtime_notes import family_notes, medians_of, setting_notes, with_open_question
 from consensus_bench.report.topics.fault_details import mean_of_trials

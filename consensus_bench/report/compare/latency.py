@@ -9,17 +9,17 @@ from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.comparison import HEAVY_LOAD
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import as_notes
 from consensus_bench.report.compare.circumstances import circumstances, without_timeouts
 from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
 from consensus_bench.report.compare.rough_tails import with_rough_tails
 from consensus_bench.report.compare.runs import latency_runs
 from consensus_bench.report.compare.samples.latency_rows import conflict_levels
 from consensus_bench.report.compare.samples.summary import load_sweep
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import ALL_SITES, Row, Topic
+from consensus_bench.report.notes import as_notes
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import AVAILABILITY, availability_row
 from consensus_bench.report.topics.latency import P99, commit_row, latency_topic, median_row, percentile_row

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
-from consensus_bench.report.common.notes import Note, as_notes
 from consensus_bench.report.compare import summary
 from consensus_bench.report.compare.crashes import headline_crashes, recovery_notes
 from consensus_bench.report.compare.deviations import sweep_deviation_lines
@@ -22,6 +21,7 @@ from consensus_bench.report.intervals import Sample, WithIntervals
 from consensus_bench.report.latencies import WithLatencies
 from consensus_bench.report.load import load
 from consensus_bench.report.model import Topic
+from consensus_bench.report.notes import Note, as_notes
 from consensus_bench.report.samples import (
     WithDowntimes,
     WithThroughputs,

@@ -5,9 +5,9 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, NS_PER_S
-from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
-from consensus_bench.experiments.metrics.treatment import load_start_s
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
+from consensus_bench.measure.metrics.treatment import load_start_s
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
 from consensus_bench.report.common.outcomes.verdicts import injected_rows
 from consensus_bench.report.common.setup.groups import has_several_groups, longest_waits_ms

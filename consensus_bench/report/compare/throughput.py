@@ -6,7 +6,6 @@ import math
 from collections.abc import Iterator
 from typing import Final
 
-from consensus_bench.experiments.config.run_list import two_digits
 from consensus_bench.folder.contention import hot_write_share
 from consensus_bench.folder.throughput import BUSY, ONE_KEY
 from consensus_bench.report.common.outcomes.caveats import saturated, with_local_reads
@@ -31,6 +30,7 @@ from consensus_bench.report.topics.throughput import (
     with_options,
 )
 from consensus_bench.report.topics.throughput_runs import load_runs, search_runs
+from consensus_bench.scenario.run_list import two_digits
 
 OPEN_LOOP: Final = (
     "Open loop: operations arrive as a Poisson process, and latency counts from their arrival. A protocol is "

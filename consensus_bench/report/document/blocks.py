@@ -8,8 +8,8 @@ from typing import Final, Literal, TypeAlias
 
 import msgspec
 
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note
+from consensus_bench.report.formatting import display_name
+from consensus_bench.report.notes import Note
 
 NARROW_INCHES: Final = 6.0
 """Figures below this width use the layout for a paper column or a phone."""

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.document.blocks import Headline
 from consensus_bench.report.document.table import cell, is_ranked, unsaid_doubts, with_unit
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.ranking import Verdict, favoured, verdict
 

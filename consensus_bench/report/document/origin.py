@@ -8,9 +8,9 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.contract.input_records import relative_name
-from consensus_bench.contract.shell import quoted
-from consensus_bench.experiments.runs.other_releases import this_release
+from consensus_bench.files.input_records import relative_name
+from consensus_bench.files.shell import quoted
+from consensus_bench.folder.other_releases import this_release
 
 _PROJECT: Final = "consensus_bench"
 _UNLINKED: Final = f'<p class="origin"><a>{_PROJECT}</a>'

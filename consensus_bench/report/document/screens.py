@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from consensus_bench.report.common.noisy_tails import legend_for
-from consensus_bench.report.common.notes import as_notes
 from consensus_bench.report.document.blocks import Block, Figure, Part, Table, walk
 from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.model import Topic
+from consensus_bench.report.noisy_tails import legend_for
+from consensus_bench.report.notes import as_notes
 
 
 def topic_blocks(topic: Topic) -> list[Block]:

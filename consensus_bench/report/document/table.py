@@ -10,8 +10,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
-from consensus_bench.report.common.formatting import MISSING, display_name
 from consensus_bench.report.document.blocks import BEST, Table
+from consensus_bench.report.formatting import MISSING, display_name
 from consensus_bench.report.model import Estimate, Facts, Measure, Row, Topic
 from consensus_bench.report.ranking import Verdict, favoured, verdict
 

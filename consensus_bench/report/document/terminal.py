@@ -8,9 +8,9 @@ from io import StringIO
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.report.common.formatting import filled
-from consensus_bench.report.common.notes import Note
 from consensus_bench.report.document.blocks import BEST, Block, Columns, Headline, Part, Table, Text, with_content
+from consensus_bench.report.formatting import filled
+from consensus_bench.report.notes import Note
 
 if TYPE_CHECKING:
     from rich.console import Console

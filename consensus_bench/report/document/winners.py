@@ -9,11 +9,11 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note, notes_among
 from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.table import cell, detail_lines, is_ranked, outcome
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row, Topic
+from consensus_bench.report.notes import Note, notes_among
 from consensus_bench.report.ranking import Verdict, favoured, gap, verdict
 
 HEAVY_LOAD: Final = "heavy_load"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame
 
 LINK_FAULTS: Final = frozenset({"partition", "flapping", "swizzle", "slow-link", "lossy-link", "dropping-link"})

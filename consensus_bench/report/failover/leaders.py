@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from consensus_bench.experiments.runs.tables import ALL
+from consensus_bench.folder.latency_tables import ALL
 from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.drawing.colours import Looks
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.outcomes.faults import CHARACTER_INCHES
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame, records, split_by
 
 

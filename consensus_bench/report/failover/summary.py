@@ -8,11 +8,9 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.metrics.downtime import is_precise
-from consensus_bench.experiments.metrics.treatment import missed
 from consensus_bench.folder.failover import CONTENDED_PERCENT, TRIALS_FOR_STALLS
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note, as_notes, condition, notes_among, open_question
+from consensus_bench.measure.metrics.downtime import is_precise
+from consensus_bench.measure.metrics.treatment import missed
 from consensus_bench.report.common.outcomes.verdicts import injected_rows
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.common.setup.conditions import hot_key_lines, run_lines
@@ -22,8 +20,10 @@ from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.screens import topic_blocks
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.failover.results import FailoverResults
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
+from consensus_bench.report.notes import Note, as_notes, condition, notes_among, open_question
 from consensus_bench.report.topics.downtime import downtime_topic, further_rows
 from consensus_bench.report.topics.fault_details import event_rows, new_leader_rows, site_operation_rows
 from consensus_bench.report.topics.fault_trials import FaultTrials

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.model import ALL_SITES, Measure, Row, Topic
 

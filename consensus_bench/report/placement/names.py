@@ -10,11 +10,11 @@ from typing import Final
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.plan.results import Plan, Traffic
 from consensus_bench.folder.plan.system_settings import SYSTEMS
-from consensus_bench.report.common.formatting import display_name, seconds
-from consensus_bench.report.common.notes import Note, condition
+from consensus_bench.inputs.latency.prices import Prices
+from consensus_bench.report.formatting import display_name, seconds
+from consensus_bench.report.notes import Note, condition
+from consensus_bench.scenario.placement import Deployment, region_of
 from consensus_bench.topology import Topology
-from consensus_bench.topology.placement import Deployment, region_of
-from consensus_bench.topology.prices import Prices
 
 DEPLOYMENT: Final = "replicas, leader first"
 OBJECTIVES: Final = {"mean": "the mean latency", "p99": "the p99 latency", "worst": "the slowest site's mean latency"}

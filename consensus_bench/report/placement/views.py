@@ -31,7 +31,7 @@ from consensus_bench.report.placement.names import preferred_leaders
 from consensus_bench.report.placement.notes import plan_notes
 from consensus_bench.report.placement.system import settings_notes, shown_settings, shown_system, system_sections
 from consensus_bench.report.placement.text import details, latency_section
-from consensus_bench.topology.placement import Deployment
+from consensus_bench.scenario.placement import Deployment
 
 
 class View(NamedTuple):

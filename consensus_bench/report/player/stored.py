@@ -7,9 +7,9 @@ from typing import Any, Final
 
 import msgspec
 
-from consensus_bench.contract.output import writing
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.files.output import writing
 from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.migrations.scenes import SCENES_FORMAT, migrate_scenes
 from consensus_bench.report.player.scene import Scene
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from consensus_bench.report.common.formatting import display_names
+from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Measure, Row
 from consensus_bench.report.ranking import Kind, Verdict, favoured
 

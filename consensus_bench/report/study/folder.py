@@ -9,13 +9,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.contract.shell import quoted
-from consensus_bench.experiments.config.flag_values import check_choice
-from consensus_bench.experiments.runs.other_releases import other_release, repeating_command
+from consensus_bench.files.shell import quoted
 from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.folder.other_releases import other_release, repeating_command
 from consensus_bench.folder.study import missing_shard, unfinished_runs
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
-from consensus_bench.report.common.notes import Note
 from consensus_bench.report.common.outcomes.checks import general_warnings, safety_line
 from consensus_bench.report.common.pages.folder import Charts
 from consensus_bench.report.document.blocks import Block, Table
@@ -23,6 +21,7 @@ from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.memo import remembering
+from consensus_bench.report.notes import Note
 from consensus_bench.report.samples import WithDowntimes, WithThroughputs, study_times
 from consensus_bench.report.study.axes import Point, abridged, evenly, lines_along
 from consensus_bench.report.study.charts import StudyCharts, draw_along
@@ -34,6 +33,7 @@ from consensus_bench.report.study.notes import study_notes, verdict_notes
 from consensus_bench.report.study.rows import StudyRows
 from consensus_bench.report.study.setup import setup_lines
 from consensus_bench.report.study.tables import Labels, verdict_table
+from consensus_bench.scenario.flag_values import check_choice
 
 MAX_ON_SCREEN: Final = 12
 """The maximum number of combinations in the first table."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.document.blocks import Headline
 from consensus_bench.report.document.headline import NO_WINNER, spoken
 from consensus_bench.report.document.table import is_ranked
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.study.axes import Point

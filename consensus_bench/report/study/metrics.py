@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.experiments.metrics.definition import RATE, TIME
 from consensus_bench.folder.failover import MEASUREMENTS as FAILOVER
 from consensus_bench.folder.study import FAULT_LATENCIES, MEASUREMENTS
+from consensus_bench.measure.metrics.definition import RATE, TIME
 
 _DECLARED: Final = {
     "throughput_ops": RATE,

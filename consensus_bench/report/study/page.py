@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.contract.output import RESULTS_CSV
+from consensus_bench.files.output import RESULTS_CSV
 from consensus_bench.folder.study import RESULTS
 from consensus_bench.report.common.drawing.style import drawing, save
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import as_notes, notes_among
 from consensus_bench.report.common.pages.write import write_run_report
 from consensus_bench.report.common.setup.settings import preamble
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Table, Text, method, paragraphs
 from consensus_bench.report.document.screens import legend
 from consensus_bench.report.document.terminal import print_document
+from consensus_bench.report.formatting import display_name
+from consensus_bench.report.notes import as_notes, notes_among
 from consensus_bench.report.study.charts import PageChart
 from consensus_bench.report.study.configuration import configuration
 from consensus_bench.report.study.export import write_frame

@@ -6,7 +6,6 @@ import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
-from consensus_bench.report.common.formatting import MISSING, display_name
 from consensus_bench.report.document.blocks import BEST, Table
 from consensus_bench.report.document.table import (
     DOUBT_MARK,
@@ -18,6 +17,7 @@ from consensus_bench.report.document.table import (
     outcome,
     row_label,
 )
+from consensus_bench.report.formatting import MISSING, display_name
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.ranking import verdict
 

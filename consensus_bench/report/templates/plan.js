@@ -31,7 +31,7 @@ const VOTING = ["full", "witness"];
 const SERVING = data.demand.witnesses_serve ? [...VOTING, "learner"] : ["full", "learner"];
 const roleName = (role) => (role === "witness" && data.demand.witnesses_serve ? "tie-breaker" : role);
 
-// --- latency formulas, as in consensus_bench/topology/placement.py -------------------------------------------------
+// --- latency formulas, as in consensus_bench/scenario/placement.py -------------------------------------------------
 
 const majority = (size) => Math.floor(size / 2) + 1;
 const fastQuorum = (size) => { const f = Math.floor((size - 1) / 2); return size - Math.min(f, Math.floor((size - f + 1) / 2)); };
@@ -352,7 +352,7 @@ function editedView(hasGivenUsers) {
   return [[headline.node(), text.node()], [], []];
 }
 
-/** Quotes a word as consensus_bench/contract/shell.py does. */
+/** Quotes a word as consensus_bench/files/shell.py does. */
 function quoted(word) {
   if (data.quote === "'") return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'"'"'`)}'`;
   return /^[\w+=:./-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`;

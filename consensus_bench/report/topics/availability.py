@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.intervals import interval
-from consensus_bench.experiments.metrics.latency import rounded
+from consensus_bench.measure.metrics.intervals import interval
+from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, OUTAGE_MS, has_sparse_requests
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row

@@ -9,12 +9,10 @@ from typing import Final
 import msgspec
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.metrics.downtime import MIN_EXTRA_GAP_MS
-from consensus_bench.experiments.metrics.outage_causes import usual_cause
-from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95, unequal_tails
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note, as_notes, condition, open_question
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.measure.metrics.outage_causes import usual_cause
+from consensus_bench.measure.metrics.tails import TRIALS_FOR_P95, unequal_tails
 from consensus_bench.report.common.outcomes.caveats import with_local_reads
 from consensus_bench.report.common.outcomes.fault_site import MOST_USERS, share_at_fault, users_at
 from consensus_bench.report.common.outcomes.impact import FAULT_SITE, median_trial, worst_per_trial
@@ -27,7 +25,9 @@ from consensus_bench.report.common.outcomes.trials import (
 from consensus_bench.report.common.outcomes.verdicts import MISSED, not_ranked, weaker
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import named_cause
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row, Topic
+from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.fault_trials import FaultTrials, by_protocol
 from consensus_bench.report.topics.real_code import failover_caveats, imdea_caveats, leader_disk_caveats

@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.definition import samples_needed
-from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.folder.elections import QUANTILES, TIMES, summary
+from consensus_bench.measure.metrics.definition import samples_needed
+from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.estimates import exact, of_seeds, of_trials
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
 

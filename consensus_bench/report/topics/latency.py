@@ -9,9 +9,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.by_kind import prefixed
-from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.by_kind import prefixed
+from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
 from consensus_bench.report.estimates import NOT_MEASURED
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from consensus_bench.experiments.metrics.by_kind import prefixed
+from consensus_bench.measure.metrics.by_kind import prefixed
 from consensus_bench.report.common.outcomes.verdicts import sets_own_load
 from consensus_bench.report.model import ALL_SITES, Estimate
 from consensus_bench.report.topics.latency_runs import LatencyRuns

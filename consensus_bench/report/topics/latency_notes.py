@@ -7,15 +7,14 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.config.run_list import two_digits
-from consensus_bench.experiments.metrics.backlog import TOLERANCE
-from consensus_bench.experiments.metrics.latency import HANDFUL, rounded
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note, as_notes, condition, open_question
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.backlog import TOLERANCE
+from consensus_bench.measure.metrics.latency import HANDFUL, rounded
 from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import has_steady_rate
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row
+from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import IN_TIME, worst_site_gap_ms
 from consensus_bench.report.topics.latency_doubts import (
@@ -25,6 +24,7 @@ from consensus_bench.report.topics.latency_doubts import (
     waits_for_timeout,
 )
 from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
+from consensus_bench.scenario.run_list import two_digits
 
 _ONE_SEED: Final = Note("The latency verdict rests on one seed, too few to rank the tail.")
 _ONE_DRAW: Final = Note("Chance picks the faults or the leader, so one seed cannot rank the latency.", "raise --runs.")

@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.comparison import ALL_OPERATIONS, GIVEN, HEAVY_LOAD, Split
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.model import Measure, Row

@@ -10,10 +10,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.by_kind import prefixed
-from consensus_bench.experiments.metrics.plausibility import BELOW_BOUND_COLUMN
-from consensus_bench.experiments.metrics.treatment import missed
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.by_kind import prefixed
+from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
+from consensus_bench.measure.metrics.treatment import missed
 from consensus_bench.report.common.outcomes.caveats import too_short, with_local_reads
 from consensus_bench.report.common.outcomes.verdicts import beyond_chance, is_left_to_chance
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share

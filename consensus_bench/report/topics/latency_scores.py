@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator
 from typing import Final, TypeAlias
 
-from consensus_bench.experiments.metrics.by_kind import prefixed
+from consensus_bench.measure.metrics.by_kind import prefixed
 from consensus_bench.report.topics.latency import MIN_SAMPLES
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 

@@ -10,11 +10,11 @@ from typing import Any, Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.intervals import Interval
 from consensus_bench.folder.throughput import CPU, LATENCY_TARGET, NOT_SATURATED, ONE_KEY, SITE_SEPARATOR, Cost
-from consensus_bench.report.common.noisy_tails import is_wide
+from consensus_bench.measure.metrics.intervals import Interval
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.model import Estimate
+from consensus_bench.report.noisy_tails import is_wide
 
 _Search: TypeAlias = Mapping[str, Any]
 """One protocol's search with one seed and one variant of its options, without its empty cells."""

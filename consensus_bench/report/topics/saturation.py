@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note, condition
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.caveats import FULL_UTILISATION
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame
+from consensus_bench.report.notes import Note, condition
 
 RESOURCE_NAMES: Final = {
     "cpu": "a CPU",

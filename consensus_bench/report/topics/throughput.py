@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.caveats import saturated, with_local_reads
 from consensus_bench.report.common.setup.presets import batching_alone
 from consensus_bench.report.frames import Frame, split_by

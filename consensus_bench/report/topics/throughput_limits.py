@@ -8,9 +8,9 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.throughput import BUSY, CPU, DISK, NETWORK, NO_LOAD
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.model import Estimate, Facts, Measure, Row
 from consensus_bench.report.ranking import gap

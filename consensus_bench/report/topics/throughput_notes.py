@@ -6,15 +6,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
 from consensus_bench.folder.throughput import LATENCY_TARGET, NO_LOAD, UNEXPLAINED
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note, condition, open_question
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import Named, named_cause
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Row
+from consensus_bench.report.notes import Note, condition, open_question
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.maxima import Maximum
 from consensus_bench.report.topics.real_code import is_best_case_of_epaxos, order_caveats

@@ -9,15 +9,15 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.by_kind import prefixed
-from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs.probes import RESOURCES_THAT_LIMIT
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.throughput import HIGH_LOAD, HIGH_LOAD_OPERATIONS, NOT_SATURATED
-from consensus_bench.report.common.formatting import number
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.by_kind import prefixed
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.measure.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import Named, named_bottleneck
 from consensus_bench.report.estimates import NOT_MEASURED, exact, of_seeds
+from consensus_bench.report.formatting import number
 from consensus_bench.report.frames import Frame, records, split_by
 from consensus_bench.report.model import Estimate, Facts, Measure, Row, Topic
 from consensus_bench.report.topics.latency import MIN_SAMPLES

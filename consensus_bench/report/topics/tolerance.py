@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import condition
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.verdicts import notable_tolerance, weaker
 from consensus_bench.report.estimates import exact
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Measure, Row, Topic
+from consensus_bench.report.notes import condition
 
 
 def with_tolerance(topics: Sequence[Topic], manifest: Manifest) -> list[Topic]:

@@ -6,10 +6,10 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.folder.comparison import HEAVY_LOAD
-from consensus_bench.report.common.formatting import plural
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.estimates import NOT_MEASURED
+from consensus_bench.report.formatting import plural
 from consensus_bench.report.frames import Frame, records, split_by
 from consensus_bench.report.model import Estimate, Measure, Row
 from consensus_bench.report.topics.latency import MEAN, P99, marked_tail

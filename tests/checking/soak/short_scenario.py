@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario
+from consensus_bench.scenario.scenario import Scenario, make_scenario
 
 SITES = ["us-east-1", "us-east-2", "ca-central-1", "us-west-1", "us-west-2"]
 

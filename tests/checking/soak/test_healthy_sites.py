@@ -16,8 +16,8 @@ from consensus_bench.checking.soak.liveness_scenarios import EVERY, KINDS, draw_
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario
 from consensus_bench.protocols.epaxos.delegation import Delegation
+from consensus_bench.scenario.scenario import Scenario, make_scenario
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 CHECKED = [BAD_LINKS, BAD_MACHINE, *(kind for kind in REQUIREMENTS if kind in KINDS)]

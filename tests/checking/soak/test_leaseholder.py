@@ -9,8 +9,8 @@ from consensus_bench.checking.soak.liveness_scenarios import EVERY, draw_livenes
 from consensus_bench.checking.soak.run import DRAIN_S, Verdict, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.checking.soak.shrink import shrink
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.runs.tables import read_csv
+from consensus_bench.folder.latency_tables import read_csv
+from consensus_bench.scenario.resolve import prepare
 from consensus_bench.simulation.faults.kinds import ClockDrift, ClockSkew
 
 KIND = "isolated-leaseholder"

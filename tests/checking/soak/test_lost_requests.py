@@ -3,7 +3,7 @@
 import pytest
 
 from consensus_bench.checking.soak.run import run_scenario
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.scenario.scenario import make_scenario
 
 DEAD = ["asia-northeast2", "us-west2", "us-east1"]
 """The client's next three replicas. The last is the leader."""

@@ -23,8 +23,8 @@ from consensus_bench.checking.soak.scenarios import Fixed
 from consensus_bench.cli import main
 from consensus_bench.cli.soak import command
 from consensus_bench.contract import PropertyViolated
-from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.scenario.scenario import Scenario
 
 
 def rows(folder: Path) -> list[dict[str, str]]:

@@ -21,8 +21,8 @@ from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, within_fault_model
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario
 
 SUBJECTS = Path(__file__).parents[1] / "soak_subjects.py"
 

@@ -10,8 +10,8 @@ import pytest
 from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.checking.soak.liveness_scenarios import KINDS, draw_liveness
 from consensus_bench.checking.soak.scenarios import Fixed, draw, possible_pairs, within_fault_model
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.kinds import Crash
 from consensus_bench.simulation.faults.targets import parse_selector, size_of
 

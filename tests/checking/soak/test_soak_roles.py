@@ -18,8 +18,8 @@ from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw, draw_options
 from consensus_bench.contract import View
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.protocols.raft import RaftOptions
+from consensus_bench.scenario.resolve import prepare
 
 
 @pytest.mark.slow

@@ -14,8 +14,8 @@ from consensus_bench.checking.soak.checks import LIVENESS
 from consensus_bench.checking.soak.liveness_scenarios import EVERY
 from consensus_bench.checking.soak.run import Recording, record, run_scenario
 from consensus_bench.checking.soak.scenarios import Fixed, draw
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import NO_ERROR
+from consensus_bench.measure.execution import NO_ERROR
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 PROTOCOLS = ("multi-paxos", "raft", "epaxos")

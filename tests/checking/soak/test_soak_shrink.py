@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from consensus_bench.checking.soak.scenarios import draw
 from consensus_bench.checking.soak.shrink import shrink, smallest
-from consensus_bench.experiments.config.scenario import Scenario
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.parsing import parse_fault
 
 

@@ -5,15 +5,15 @@ from small import SITES
 
 from consensus_bench.experiments.comparison.crash_trials import measured_crashes
 from consensus_bench.experiments.comparison.leader_crash import crash_config, crash_runs
-from consensus_bench.experiments.config.failover import Failover, prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.trial import probed_trials
-from consensus_bench.experiments.metrics.downtime import downtime_of, recovery
-from consensus_bench.experiments.runs.limits import Limit, verdicts
 from consensus_bench.folder.comparison import BY_PROTOCOL, RECOVERIES, SURVIVING_SITES, SURVIVING_TAIL
 from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.limits import Limit, verdicts
+from consensus_bench.measure.metrics.downtime import downtime_of, recovery
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import Failover, prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 PRIVATE_KEYS, CRASHED_SITE, HOT_KEY = RECOVERIES
 ALONE = {"client_sites": [SITES[0]], "leader": SITES[0]}

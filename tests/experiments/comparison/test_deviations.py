@@ -10,15 +10,15 @@ from consensus_bench.experiments.comparison.deviations import derived, derived_b
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.comparison.published_order import published_variants
 from consensus_bench.experiments.comparison.workloads import alternatives, with_free_fsyncs, with_rotated_keys
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario
-from consensus_bench.experiments.runs.probes import slowed
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.measure.probes import slowed
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import Scenario, make_scenario
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import Settings
 

@@ -6,12 +6,12 @@ import pytest
 
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.comparison.scorecard import populations
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import column, window_of
-from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.latency import column, window_of
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 
 
 @pytest.mark.slow

@@ -7,10 +7,10 @@ from consensus_bench.experiments.comparison.deviations import derived, find_devi
 from consensus_bench.experiments.comparison.heavy_load import heavy_rate
 from consensus_bench.experiments.comparison.results import _crashed_share
 from consensus_bench.experiments.comparison.workloads import _heavy_load, alternatives
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.folder.comparison import HEAVY_LOAD
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 
 
 def setup_with(**settings):

@@ -20,18 +20,18 @@ from consensus_bench.experiments.comparison.published_order import (
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.experiments.comparison.scorecard import SAMPLES, scorecard_table
 from consensus_bench.experiments.comparison.workloads import alternatives, with_rotated_keys
-from consensus_bench.experiments.config.resolve import prepare, topology_of
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.by_kind import latencies_by_kind
-from consensus_bench.experiments.metrics.causes import Samples
-from consensus_bench.experiments.metrics.latency import window_of
-from consensus_bench.experiments.metrics.weighted import weighted_in_run
-from consensus_bench.experiments.runs.bounds import bounds_of
-from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.folder.comparison import BY_PROTOCOL, BY_SITE
+from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import Csv, write_tables
 from consensus_bench.measure.impact import cost
+from consensus_bench.measure.metrics.by_kind import latencies_by_kind
+from consensus_bench.measure.metrics.causes import Samples
+from consensus_bench.measure.metrics.latency import window_of
+from consensus_bench.measure.metrics.weighted import weighted_in_run
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.scenario.bounds import bounds_of
+from consensus_bench.scenario.resolve import prepare, topology_of
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.workload import HOT_KEY, OPEN_LOOP_PRIVATE_KEYS
 from consensus_bench.verification import Check

@@ -5,9 +5,9 @@ from small import small
 
 import consensus_bench
 from consensus_bench.experiments.comparison.limits import check_measured
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.runs.limits import Limit
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.measure.limits import Limit
+from consensus_bench.scenario.resolve import prepare
 
 
 @pytest.fixture(autouse=True)

@@ -5,12 +5,12 @@ from statistics import mean
 
 import pytest
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import main_settings
-from consensus_bench.experiments.config.scenario import make_scenario, scenario_toml
-from consensus_bench.experiments.metrics.by_kind import is_of_kind
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.bounds import bounds_of
+from consensus_bench.measure.metrics.by_kind import is_of_kind
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.scenario.bounds import bounds_of
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import main_settings
+from consensus_bench.scenario.scenario import make_scenario, scenario_toml
 from consensus_bench.simulation.world import World
 
 FLEXIBLE = {

@@ -7,14 +7,14 @@ import pytest
 
 import consensus_bench
 from consensus_bench.api import planning
-from consensus_bench.experiments.config.contradictions import warn_of_contradictions
-from consensus_bench.experiments.config.elections import Elections
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
+from consensus_bench.inputs.latency.loading import load_topology, topology_names
 from consensus_bench.inputs.notices import warn_once
-from consensus_bench.topology import load_topology, topology_names
+from consensus_bench.scenario.contradictions import warn_of_contradictions
+from consensus_bench.scenario.elections import Elections
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 POSITIONS_MS = {"elm": 0, "fir": 2, "ash": 3, "oak": 154}
 

@@ -9,14 +9,14 @@ from pytest import approx
 import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
-from consensus_bench.experiments.config.chosen import with_chosen
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.config.study import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.scenario.chosen import with_chosen
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.study import StudyOptions
 
 THREE = {"sites": "Virginia,Ohio,Oregon"}
 COLUMNS = ["due_ns", "site", "kind", "key"]

@@ -3,8 +3,8 @@
 import pytest
 
 from consensus_bench import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 
 @pytest.mark.parametrize(

@@ -8,14 +8,14 @@ from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.cli import compare, failover, throughput
 from consensus_bench.cli.options import given_flags
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.chosen import with_chosen
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.fields import Flags
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.config.throughput import Throughput
-from consensus_bench.experiments.runs.manifest import single_run_scenario
+from consensus_bench.lab.manifest import single_run_scenario
+from consensus_bench.scenario.chosen import with_chosen
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.fields import Flags
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.throughput import Throughput
 
 COMMANDS = {Scenario: compare.command, Failover: failover.command, Throughput: throughput.command}
 NEARBY = "--sites us-east-1:3 --clients 10"

@@ -11,14 +11,14 @@ from small import SITES, small
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import run_prepared
-from consensus_bench.experiments.config.failover import Failover, prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, read_toml, scenario_toml
-from consensus_bench.experiments.config.throughput import Throughput, make_throughput
-from consensus_bench.experiments.runs.provenance import code_hash
-from consensus_bench.experiments.runs.saved_settings import differences
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.manifest_file import write_manifest
+from consensus_bench.folder.saved_settings import differences
+from consensus_bench.lab.provenance import code_hash
+from consensus_bench.scenario.failover import Failover, prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario, load_scenario, make_scenario, read_toml, scenario_toml
+from consensus_bench.scenario.throughput import Throughput, make_throughput
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.nemesis import SAFE

@@ -16,15 +16,15 @@ from click.testing import CliRunner
 import consensus_bench as cb
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.saved_inputs import warn_of_changed_inputs, with_saved_inputs
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.changed_inputs import changed_inputs
-from consensus_bench.experiments.runs.used_inputs import UsedInputs
+from consensus_bench.folder.changed_inputs import changed_inputs
 from consensus_bench.folder.manifest_file import write_manifest
+from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.workloads import trace_replay
 from consensus_bench.report.player.stored import read_scenes
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.saved_inputs import warn_of_changed_inputs, with_saved_inputs
+from consensus_bench.scenario.scenario import make_scenario
 
 PINGS = "# SECRET\nsource,destination,p50_ms,p90_ms,SECRET\n" + "".join(
     f"{pair},{ms},{ms + 4},SECRET{ms}\n" for pair, ms in (("elm,fir", 30), ("elm,oak", 50), ("fir,oak", 70))

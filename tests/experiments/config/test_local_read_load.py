@@ -9,14 +9,14 @@ from operation_tables import GET, PUT, operations
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.crash_trials import timed_operations
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.folder.comparison import SURVIVING_SITES
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import load_scenario, make_scenario, scenario_toml
 
 LOCAL = {"read_percent": 95, "options": {"raft": {"reads": "local"}}}
 

@@ -11,10 +11,10 @@ import pytest
 
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.profile_tables import parse_profile, profile_flags
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, merged, scenario_toml
+from consensus_bench.scenario.profile_tables import parse_profile, profile_flags
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import Scenario, load_scenario, make_scenario, merged, scenario_toml
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.world import World
 

@@ -5,14 +5,14 @@ from pathlib import Path
 import pytest
 
 from consensus_bench.cli.options import changes_from_flags
-from consensus_bench.experiments.config.profile_tables import profile_flags, resolved
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
-from consensus_bench.experiments.config.study_grid import combinations, parse_vary, setups
-from consensus_bench.experiments.config.toml import to_toml
-from consensus_bench.experiments.runs.saved_settings import changed_defaults, differences
 from consensus_bench.folder.manifest_file import write_manifest
+from consensus_bench.folder.saved_settings import changed_defaults, differences
+from consensus_bench.scenario.profile_tables import profile_flags, resolved
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
+from consensus_bench.scenario.study_grid import combinations, parse_vary, setups
+from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.world import World
 
 EVEN = (6.5, 6.5)

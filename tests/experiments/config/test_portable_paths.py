@@ -9,9 +9,9 @@ import pytest
 from consensus_bench.api.keywords import plain
 from consensus_bench.api.uncompiled import spec_to_check
 from consensus_bench.contract import files, registry
-from consensus_bench.experiments.config.input_names import with_forward_slashes
-from consensus_bench.experiments.config.scenario import Scenario
 from consensus_bench.inputs.manual import manual_root, with_installed_examples
+from consensus_bench.scenario.input_names import with_forward_slashes
+from consensus_bench.scenario.scenario import Scenario
 
 PINGS = PureWindowsPath("C:/my data/pings.csv")
 

@@ -9,12 +9,12 @@ import pytest
 from small import BROKEN, PRIMARY, SITES, small
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import DEFAULT_SITES, make_scenario
-from consensus_bench.experiments.metrics.latency import rounded
-from consensus_bench.experiments.runs.bounds import bounds
+from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.scenario.bounds import bounds
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import DEFAULT_SITES, make_scenario
 from consensus_bench.simulation.faults.parsing import fault_line
-from consensus_bench.topology import load_topology
 
 
 def test_the_default_is_five_regions_and_the_three_protocols() -> None:

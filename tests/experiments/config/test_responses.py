@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from consensus_bench.contract.control import Snapshot
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario, merged
-from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import Scenario, make_scenario, merged
 from consensus_bench.simulation.operations import KINDS
 from consensus_bench.simulation.world import World
 

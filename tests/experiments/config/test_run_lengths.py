@@ -12,15 +12,15 @@ from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.workloads import alternatives
-from consensus_bench.experiments.config.chosen import with_chosen
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan, rate_of
-from consensus_bench.experiments.config.scenario import Scenario, scenario_toml
-from consensus_bench.experiments.config.study import StudyOptions
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.live.scenario import prepare_live
+from consensus_bench.scenario.chosen import with_chosen
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan, rate_of
+from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.study import StudyOptions
 
 DISK = {"base": "zero", "fsync_ms": 1}
 ZONES = {"sites": ["Virginia:3"], "zone_rtt": 3, "profile": DISK, "clients": 10}

@@ -7,10 +7,10 @@ import pickle
 import pytest
 from small import PRIMARY, small
 
-from consensus_bench.experiments.config.rates import leader_capacity
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import conflict_levels, plan
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.rates import leader_capacity
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import conflict_levels, plan
 from consensus_bench.simulation.profiles import find_profile
 
 

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from text_checks import in_order
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.scenario import Scenario, load_scenario, make_scenario, merged
-from consensus_bench.experiments.config.toml import to_toml
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.scenario import Scenario, load_scenario, make_scenario, merged
+from consensus_bench.scenario.toml import to_toml
 
 
 def write(folder: Path, text: str) -> Path:

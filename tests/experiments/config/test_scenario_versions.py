@@ -7,12 +7,12 @@ import pytest
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config import memory_limit as size
-from consensus_bench.experiments.config.option_defaults import default_values
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
+from consensus_bench.scenario import memory_limit as size
+from consensus_bench.scenario.option_defaults import default_values
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 

@@ -5,15 +5,15 @@ import shlex
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.command_line import command_line, replay_command
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
-from consensus_bench.experiments.runs.bounds import bounds
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.live import scenario as live
+from consensus_bench.scenario.bounds import bounds
+from consensus_bench.scenario.command_line import command_line, replay_command
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import load_scenario, make_scenario, scenario_toml
 
 TWO_CENTRES = {"sites": "Virginia:2,Ohio:2,Oregon", "witnesses": "Oregon"}
 FIVE = "Virginia,Ohio,Oregon,Frankfurt,Tokyo"

@@ -6,17 +6,17 @@ import pytest
 
 from consensus_bench.contract import Cluster, ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.flag_values import option_tables
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, merged, scenario_toml
 from consensus_bench.experiments.failover.run import run_failover
-from consensus_bench.experiments.runs.probes import longer_timers
+from consensus_bench.measure.probes import longer_timers
 from consensus_bench.protocols.raft.etcd import EtcdOptions, RaftEtcd
 from consensus_bench.report.document.table import cell
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.summary import fault_topic
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.flag_values import option_tables
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, scenario_toml
 
 SITES = ["us-east-1a", "us-east-1b", "us-west-2"]
 USUAL, LONG = (1000, 2000), (2500, 5000)

@@ -9,7 +9,7 @@ import pytest
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.elections.backoff import Backoff, decide, exposure, phase_ns, summary, tail_bound
 from consensus_bench.folder.elections import Decision, needing_more
-from consensus_bench.topology import load_topology
+from consensus_bench.inputs.latency.loading import load_topology
 
 ALL = (0, 1, 2, 3, 4)
 EQUAL_NS = tuple(tuple(0 if a == b else 35_000_000 for b in ALL) for a in ALL)

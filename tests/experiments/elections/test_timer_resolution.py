@@ -7,13 +7,13 @@ from collections import Counter
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.elections import Elections
-from consensus_bench.experiments.config.profile_tables import parse_profile, profile_flags, resolved
 from consensus_bench.experiments.elections.resolve import prepare, scenario_text
 from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.reproduce.cases import prepare_case
 from consensus_bench.reproduce.experiment import find_experiment, read_experiment
 from consensus_bench.reproduce.measures import simulate
+from consensus_bench.scenario.elections import Elections
+from consensus_bench.scenario.profile_tables import parse_profile, profile_flags, resolved
 
 
 def timeouts_ms(low, high, resolution, trials=200):

@@ -3,9 +3,9 @@
 import pytest
 from model_system import ROUND
 
-from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.world import World
 
 MS = 1_000_000

@@ -9,12 +9,12 @@ import numpy as np
 import pytest
 from fault_worlds import loaded_settings
 
-from consensus_bench.experiments.metrics.downtime import TrialEvents, with_downtimes
-from consensus_bench.experiments.metrics.end_state import end_state
-from consensus_bench.experiments.metrics.latency import Window, latency_samples, summarise
-from consensus_bench.experiments.metrics.outage import Outage, outage
-from consensus_bench.experiments.metrics.phases import first_commit_ns, milestones
 from consensus_bench.measure.ending import ending_of
+from consensus_bench.measure.metrics.downtime import TrialEvents, with_downtimes
+from consensus_bench.measure.metrics.end_state import end_state
+from consensus_bench.measure.metrics.latency import Window, latency_samples, summarise
+from consensus_bench.measure.metrics.outage import Outage, outage
+from consensus_bench.measure.metrics.phases import first_commit_ns, milestones
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.operations import COLUMNS, NEVER

@@ -11,9 +11,9 @@ import pytest
 import consensus_bench
 from consensus_bench.api.scenarios import Source
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import Failover, make_failover
 from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import Failover, make_failover
 
 SMALL = {"sites": "Virginia,Ohio,Oregon", "protocols": ["raft", "epaxos"], "rate": 15, "client_timeout": 500, "jobs": 1}
 

@@ -6,15 +6,15 @@ import pytest
 from checking_helpers import slow_except, slow_if
 
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import measure, run_and_check
+from consensus_bench.measure.execution import measure, run_and_check
 from consensus_bench.measure.impact import ALL, cost
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 LEADER_BASED = ("raft", "multi-paxos")

@@ -3,7 +3,7 @@
 import pytest
 from operation_tables import MS, every, joined, operations, window
 
-from consensus_bench.experiments.metrics.downtime import TrialEvents, failover_periods, longest_gap, longest_outage_ms
+from consensus_bench.measure.metrics.downtime import TrialEvents, failover_periods, longest_gap, longest_outage_ms
 
 
 def outage(between, elected_ms):

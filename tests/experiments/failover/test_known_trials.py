@@ -9,22 +9,22 @@ from model_system import FOUR_SITES, ROUND, probe
 from msgspec.structs import astuple, replace
 from operation_tables import GET, MS, every, joined, operations
 
-from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
 from consensus_bench.experiments.failover.run import failover
 from consensus_bench.experiments.failover.tables import failover_tables, rows_of_trial
 from consensus_bench.experiments.failover.trial import fault_delay_ms, trials
-from consensus_bench.experiments.metrics.downtime import downtime_ms, downtime_of
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import ANSWERED
-from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.folder.failover import FAILOVER, OF_WRITES
+from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_tables
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.store import Store
 from consensus_bench.measure.ending import Ending, is_cut_short
+from consensus_bench.measure.execution import ANSWERED
 from consensus_bench.measure.impact import cost
+from consensus_bench.measure.metrics.downtime import downtime_ms, downtime_of
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 from consensus_bench.simulation.groups.fault_writes import FIRST_KEY

@@ -7,17 +7,17 @@ from operation_tables import every, joined, operations
 from small import SITES
 
 import consensus_bench
-from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.tables import rows_of_trial
 from consensus_bench.experiments.failover.trial import probed_trials, trials
-from consensus_bench.experiments.metrics.downtime import TrialEvents, longest_gap
-from consensus_bench.experiments.metrics.end_state import are_probes
-from consensus_bench.experiments.metrics.latency import column, window_of
 from consensus_bench.folder.failover import FAILOVER
 from consensus_bench.measure.light_load import without_hiding_probes
+from consensus_bench.measure.metrics.downtime import TrialEvents, longest_gap
+from consensus_bench.measure.metrics.end_state import are_probes
+from consensus_bench.measure.metrics.latency import column, window_of
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
+from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.operations import COLUMNS
 from consensus_bench.simulation.outage_probes import FIRST_PROBE_KEY
 from consensus_bench.simulation.world import World

@@ -10,8 +10,8 @@ import pytest
 from fault_worlds import PROTOCOLS, loaded
 
 from consensus_bench.checking.soak.run import SoakWorld
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import SECOND_NS
 

@@ -4,10 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from consensus_bench.contract import PropertyViolated
-from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.measure.retry_waits import with_retry_waits
 from consensus_bench.measure.trial import run_trial, world_of
+from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.clients import Population
 from consensus_bench.simulation.faults.causes import QuorumLog
 

@@ -12,13 +12,13 @@ import pytest
 import consensus_bench
 from consensus_bench.api.scenarios import Source
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import Failover, resolve_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario, make_scenario, read_toml
-from consensus_bench.experiments.config.study import StudyOptions
-from consensus_bench.experiments.config.toml import to_toml
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import Failover, resolve_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario, make_scenario, read_toml
+from consensus_bench.scenario.study import StudyOptions
+from consensus_bench.scenario.toml import to_toml
 
 SITES = ["Virginia", "Ohio", "Oregon"]
 CONSUL = {"election_timeout": (5000, 10000), "heartbeat": 500}

@@ -7,11 +7,11 @@ import pytest
 from four_sites import setup_with
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.run_list import plan
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Processes
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.scenario.run_list import plan
 
 
 class Square(NamedTuple):

@@ -20,7 +20,7 @@ ZONES = {"sites": "us-east-1:26", "protocols": ["raft"]}
     ],
 )
 def test_every_command_refuses_it(kind, settings, named, tmp_path, monkeypatch):
-    monkeypatch.setattr("consensus_bench.experiments.config.memory_limit.memory_limit", lambda: 1e6)
+    monkeypatch.setattr("consensus_bench.scenario.memory_limit.memory_limit", lambda: 1e6)
     with pytest.raises(ConfigError, match=f"replicas need .* reduce {named}"):
         run_experiment(kind, None, settings | {"out": tmp_path / "out"})
     assert not (tmp_path / "out").exists()

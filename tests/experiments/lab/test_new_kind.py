@@ -10,9 +10,9 @@ from four_sites import data_with
 
 import consensus_bench
 from consensus_bench.api.running import run_experiment
-from consensus_bench.experiments.config.study import SETTINGS, StudyOptions
 from consensus_bench.experiments.table_kinds import TABLE_KINDS
 from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.scenario.study import SETTINGS, StudyOptions
 from tools.results.pages import ROOT
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("unedited_checkout")]

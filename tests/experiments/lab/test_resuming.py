@@ -9,9 +9,9 @@ from four_sites import data_with
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.study import StudyOptions
 from consensus_bench.lab import store
 from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.scenario.study import StudyOptions
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("unedited_checkout")]
 

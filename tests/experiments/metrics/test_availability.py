@@ -11,11 +11,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from small import small
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.metrics.availability import over_runs, response_gaps, site_metrics
-from consensus_bench.experiments.metrics.latency import Latencies, Window, latency_samples, pooled, summarise
-from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.availability import over_runs, response_gaps, site_metrics
+from consensus_bench.measure.metrics.latency import Latencies, Window, latency_samples, pooled, summarise
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 S = 1_000_000_000

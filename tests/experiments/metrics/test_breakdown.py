@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import consensus_bench
-from consensus_bench.experiments.metrics.breakdown import breakdown
+from consensus_bench.measure.metrics.breakdown import breakdown
 
 
 def test_each_cause_gets_its_delay() -> None:

@@ -14,9 +14,9 @@ from checking_helpers import slow_if
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.metrics.by_kind import latencies_by_kind, variants
-from consensus_bench.experiments.metrics.latency import Latencies, Window
 from consensus_bench.experiments.throughput.search import meets
+from consensus_bench.measure.metrics.by_kind import latencies_by_kind, variants
+from consensus_bench.measure.metrics.latency import Latencies, Window
 from consensus_bench.report.diff import compare_folders
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 

@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import astuple
 from operation_tables import GET, MS, every, joined, operations, window
 
-from consensus_bench.experiments.metrics.backlog import backlog
-from consensus_bench.experiments.metrics.lag import Lag, lags
-from consensus_bench.experiments.metrics.latency import (
+from consensus_bench.measure.metrics.backlog import backlog
+from consensus_bench.measure.metrics.lag import Lag, lags
+from consensus_bench.measure.metrics.latency import (
     LatencySamples,
     fast_share,
     latency_samples,
@@ -18,8 +18,8 @@ from consensus_bench.experiments.metrics.latency import (
     weighted_percentile_ms,
     with_stalls,
 )
-from consensus_bench.experiments.metrics.stalls import only_stalled
-from consensus_bench.experiments.metrics.weighted import weighted_in_run, weighted_over_runs
+from consensus_bench.measure.metrics.stalls import only_stalled
+from consensus_bench.measure.metrics.weighted import weighted_in_run, weighted_over_runs
 from consensus_bench.simulation.fault_free_world import Progress
 
 

@@ -5,12 +5,12 @@ from math import exp, inf, sqrt
 import pytest
 from fault_worlds import loaded_settings
 
-from consensus_bench.experiments.metrics import intervals
-from consensus_bench.experiments.metrics.by_kind import latency_metrics, operations_needed
-from consensus_bench.experiments.metrics.election_spread import election_spread_ms
-from consensus_bench.experiments.metrics.plausibility import beats_bound
-from consensus_bench.experiments.metrics.tails import is_more_frequent, unequal_tails
-from consensus_bench.experiments.metrics.treatment import faults_before_load, injected_faults
+from consensus_bench.measure.metrics import intervals
+from consensus_bench.measure.metrics.by_kind import latency_metrics, operations_needed
+from consensus_bench.measure.metrics.election_spread import election_spread_ms
+from consensus_bench.measure.metrics.plausibility import beats_bound
+from consensus_bench.measure.metrics.tails import is_more_frequent, unequal_tails
+from consensus_bench.measure.metrics.treatment import faults_before_load, injected_faults
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT, Injected
 from consensus_bench.simulation.workload import Workload
 

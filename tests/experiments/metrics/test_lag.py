@@ -14,9 +14,9 @@ from blank_figures import skip_panels, skip_reports
 from released import invoke
 
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.metrics.lag import Lag, lags
-from consensus_bench.experiments.runs.tables import read_csv
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.latency_tables import read_csv
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.lag import Lag, lags
 from consensus_bench.report.compare import lag as outcomes
 from consensus_bench.simulation.fault_free_world import Progress
 

@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
-from consensus_bench.experiments.metrics.availability import response_gaps, whole_gaps
-from consensus_bench.experiments.metrics.latency import Window
+from consensus_bench.measure.metrics.availability import response_gaps, whole_gaps
+from consensus_bench.measure.metrics.latency import Window
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 MS = 1_000_000

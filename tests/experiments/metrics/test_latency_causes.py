@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
-from consensus_bench.experiments.metrics.causes import Minimum, Samples, SiteMinima, samples_of, split
-from consensus_bench.experiments.metrics.latency import Window
+from consensus_bench.measure.metrics.causes import Minimum, Samples, SiteMinima, samples_of, split
+from consensus_bench.measure.metrics.latency import Window
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES
 
 MS = 1_000_000

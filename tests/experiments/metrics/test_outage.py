@@ -7,8 +7,8 @@ from typing import Any
 import numpy as np
 import pytest
 
-from consensus_bench.experiments.metrics.latency import Window
-from consensus_bench.experiments.metrics.outage import outage
+from consensus_bench.measure.metrics.latency import Window
+from consensus_bench.measure.metrics.outage import outage
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 S = 1_000_000_000

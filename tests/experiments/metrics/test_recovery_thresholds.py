@@ -5,10 +5,10 @@ from math import inf
 import pytest
 from operation_tables import GET, MS, every, joined, operations, window
 
-from consensus_bench.experiments.metrics.availability import site_metrics
-from consensus_bench.experiments.metrics.definition import is_open_gap
-from consensus_bench.experiments.metrics.end_state import drained_ns, end_state, latency_trend
-from consensus_bench.experiments.metrics.outage import outage, worst_interval_ns
+from consensus_bench.measure.metrics.availability import site_metrics
+from consensus_bench.measure.metrics.definition import is_open_gap
+from consensus_bench.measure.metrics.end_state import drained_ns, end_state, latency_trend
+from consensus_bench.measure.metrics.outage import outage, worst_interval_ns
 
 BEFORE = every(100, 0, 3000)
 TRIAL = window(1000, 11_000)

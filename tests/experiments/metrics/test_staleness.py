@@ -11,10 +11,10 @@ import pytest
 from checking_helpers import slow_except
 
 import consensus_bench
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.metrics.staleness import local_read_column, staleness_cells, staleness_samples
-from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.parquet import OperationsFile
+from consensus_bench.folder.parquet import OperationsFile
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.metrics.staleness import local_read_column, staleness_cells, staleness_samples
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import Geography

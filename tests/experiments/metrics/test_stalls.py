@@ -6,13 +6,13 @@ import numpy as np
 import pytest
 from checking_helpers import slow_if
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.backlog import backlog
-from consensus_bench.experiments.metrics.latency import Window, latency_samples, summarise, with_stalls
-from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.tables import SUMMARY, rows_of_run
+from consensus_bench.folder.latency_tables import SUMMARY, rows_of_run
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.backlog import backlog
+from consensus_bench.measure.metrics.latency import Window, latency_samples, summarise, with_stalls
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 
 MS = 1_000_000

@@ -9,8 +9,8 @@ import numpy as np
 import pytest
 from operation_tables import every, joined, operations
 
-from consensus_bench.experiments.metrics.latency import NS_PER_MS, Window
-from consensus_bench.experiments.metrics.weighted import sample_weights, weighted_in_run, weighted_over_runs
+from consensus_bench.measure.metrics.latency import NS_PER_MS, Window
+from consensus_bench.measure.metrics.weighted import sample_weights, weighted_in_run, weighted_over_runs
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 

@@ -11,7 +11,7 @@ from checking_helpers import slow_if
 from fault_worlds import PROTOCOLS, fsync, loaded_settings
 
 from consensus_bench.checking.soak.run import SoakWorld
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import SECOND_NS

@@ -5,9 +5,9 @@ from small import small
 
 import consensus_bench
 from consensus_bench.experiments.comparison.limits import check_measured
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.runs.etcd_database import DATABASE_DOUBT, warn_of_database, with_database
-from consensus_bench.experiments.runs.limits import LimitVerdict
+from consensus_bench.folder.etcd_database import DATABASE_DOUBT, warn_of_database, with_database
+from consensus_bench.measure.limits import LimitVerdict
+from consensus_bench.scenario.resolve import prepare
 
 SITES = ["Virginia", "Ohio", "Montreal"]
 READS = {"protocols": ["raft-etcd"], "read_percent": 90, "read_by": "local", "rate": 300, "jobs": 1}

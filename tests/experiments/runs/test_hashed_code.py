@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.runs import hashed_code
-from consensus_bench.experiments.runs.hashed_code import (
+from consensus_bench.lab import hashed_code
+from consensus_bench.lab.hashed_code import (
     CHECKERS,
     EVERY_RUN,
     LIVE,
@@ -107,4 +107,4 @@ def test_a_study_resumes_after_an_edit_of_a_report_but_not_of_a_protocol_or_a_me
     assert study(1, "cli/study.py") == ["0", "1"]
     assert study(2, "report/study/page.py") == ["1", "2"]
     assert study(3, "protocols/raft/core.py") == ["refused"]
-    assert study(3, "experiments/metrics/latency.py") == ["refused"]
+    assert study(3, "measure/metrics/latency.py") == ["refused"]

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 import consensus_bench
-from consensus_bench.experiments.metrics.definition import TIME, TIME_UNTIL, Metric, samples_needed
-from consensus_bench.experiments.runs.limits import Limit, Measurements, verdicts
 from consensus_bench.folder.comparison import BY_SITE
+from consensus_bench.measure.limits import Limit, Measurements, verdicts
+from consensus_bench.measure.metrics.definition import TIME, TIME_UNTIL, Metric, samples_needed
 
 
 def judge(name, metric, limit, *rows):

@@ -14,9 +14,15 @@ from hypothesis import strategies as st
 from small import BROKEN, small
 
 from consensus_bench.contract import Command
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.metrics.latency import (
+from consensus_bench.measure.execution import (
+    ANSWERED,
+    LINEARIZABILITY,
+    NO_ERROR,
+    check_linearizable,
+    check_requested,
+    measure,
+)
+from consensus_bench.measure.metrics.latency import (
     LatencySamples,
     Window,
     column,
@@ -27,15 +33,9 @@ from consensus_bench.experiments.metrics.latency import (
     summarise,
     throughput,
 )
-from consensus_bench.experiments.runs.measure import (
-    ANSWERED,
-    LINEARIZABILITY,
-    NO_ERROR,
-    check_linearizable,
-    check_requested,
-    measure,
-)
 from consensus_bench.measure.run import Run
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import Settings
@@ -146,7 +146,7 @@ def test_a_finished_world_is_freed(protocol: str, changes: dict[str, Any], monke
             super().__init__(settings)
             worlds.append(weakref.ref(self))
 
-    monkeypatch.setattr("consensus_bench.experiments.runs.measure.World", Watched)
+    monkeypatch.setattr("consensus_bench.measure.execution.World", Watched)
     run = plan(prepare(small(protocols=(protocol,), seeds=(1,), **changes)))[0]
     gc.disable()  # keeps the world in the youngest generation, which is far cheaper to collect than the whole heap
     try:

@@ -7,8 +7,8 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from consensus_bench.experiments.runs.in_memory import held_in
-from consensus_bench.experiments.runs.user_processes import process_spec
+from consensus_bench.lab.in_memory import held_in
+from consensus_bench.lab.user_processes import process_spec
 from consensus_bench.simulation.process_loading import find_process
 
 SECONDS = pd.to_datetime(["2026-03-28 12:00", "2026-03-29 12:00"]).as_unit("ns")

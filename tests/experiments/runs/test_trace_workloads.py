@@ -11,22 +11,22 @@ from small import SITES
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.run import run_prepared
-from consensus_bench.experiments.config.failover import prepare_failover
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.config.throughput import make_throughput
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.manifest import manifest_settings
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.lab.manifest import manifest_settings
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.report.load import load
+from consensus_bench.scenario.failover import prepare_failover
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.throughput import make_throughput
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 

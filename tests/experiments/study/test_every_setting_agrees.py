@@ -16,18 +16,18 @@ from pandas import DataFrame
 from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.failover import resolve_failover
-from consensus_bench.experiments.config.profile_tables import NUMBER_KEYS
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.study import SETTINGS, StudyOptions
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.parts import latency_parts, search_parts, trial_parts
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
-from consensus_bench.report.common.notes import notes_among
 from consensus_bench.report.common.outcomes.checks import general_warnings
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.memo import remembering
+from consensus_bench.report.notes import notes_among
+from consensus_bench.scenario.failover import resolve_failover
+from consensus_bench.scenario.profile_tables import NUMBER_KEYS
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.study import SETTINGS, StudyOptions
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.workload import Workload
 

@@ -5,11 +5,11 @@ import pytest
 from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.failover import Failover
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.study import StudyOptions
 from consensus_bench.experiments.study import spec
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.scenario.failover import Failover
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.study import StudyOptions
 
 ZONES = {"protocols": ["raft"], "sites": "Virginia:3", "clients": 10}
 

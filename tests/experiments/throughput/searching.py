@@ -6,12 +6,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.throughput import make_throughput
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.measure.execution import measure
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.throughput import make_throughput
 
 SLOW_CPU = {"base": "zero", "receive_us": 10_000}
 """A leader receives one message per replica and write, so two replicas sustain 50 writes/s."""

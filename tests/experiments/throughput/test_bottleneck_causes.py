@@ -11,16 +11,16 @@ import pytest
 from msgspec.structs import replace
 from searching import NEARBY, SLOW_CPU, planned, searched
 
-from consensus_bench.experiments.config.option_defaults import versioned
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.causes import cost, explained
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.search import Capacity
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.probes import Probe
+from consensus_bench.scenario.option_defaults import versioned
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.fault_free_world import Usage
 
 

@@ -12,21 +12,21 @@ from msgspec.structs import replace
 from small import HERE, SITES
 
 from consensus_bench.experiments.comparison.scorecard import flip_factor
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import Scenario
-from consensus_bench.experiments.config.throughput import make_throughput
-from consensus_bench.experiments.metrics.backlog import Backlog, backlog
-from consensus_bench.experiments.metrics.lag import Lag
-from consensus_bench.experiments.metrics.latency import Latencies, Window
-from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput import prober
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.search import ProbeAt, find_capacity, predicted, within_slo
 from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, scorecard_searches
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.backlog import Backlog, backlog
+from consensus_bench.measure.metrics.lag import Lag
+from consensus_bench.measure.metrics.latency import Latencies, Window
 from consensus_bench.measure.outcome import Numbers
+from consensus_bench.measure.probes import Probe
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.throughput import make_throughput
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.operations import COLUMNS
 

@@ -6,8 +6,8 @@ import pytest
 from searching import searched
 from small import small
 
-from consensus_bench.experiments.config.resolve import prepare
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.scenario.resolve import prepare
 
 
 @pytest.mark.slow

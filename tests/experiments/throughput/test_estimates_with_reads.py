@@ -7,12 +7,12 @@ from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, is_hosted, make_options, protocol_names
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, as_variant
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
 

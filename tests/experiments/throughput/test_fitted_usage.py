@@ -5,13 +5,13 @@ from model_system import ROUND
 from msgspec.structs import replace
 from searching import searched
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.probes import Probe
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 
 
 def test_the_fit_halves_the_error_from_a_burst_at_the_edge_of_the_interval():

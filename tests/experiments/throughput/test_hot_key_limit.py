@@ -6,18 +6,18 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.backlog import Backlog, backlog
-from consensus_bench.experiments.metrics.latency import Latencies, Window
-from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.probes import Probe
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.prober import KEY_CHECK
 from consensus_bench.experiments.throughput.search import Capacity, bottleneck
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.backlog import Backlog, backlog
+from consensus_bench.measure.metrics.latency import Latencies, Window
 from consensus_bench.measure.outcome import Numbers, Outcome
+from consensus_bench.measure.probes import Probe
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.operations import COLUMNS
 

@@ -7,19 +7,19 @@ import pytest
 from msgspec.structs import replace
 from searching import NEARBY, SLOW_CPU, planned, searched
 
-from consensus_bench.experiments.config.resolve import Setup, prepare
-from consensus_bench.experiments.config.run_list import plan_run
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.manifest import manifest_settings
-from consensus_bench.experiments.runs.measure import measure
-from consensus_bench.experiments.runs.typed_manifest import Manifest
 from consensus_bench.experiments.study.shared_setup import SharedSetup
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
 from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.tables import cause
 from consensus_bench.folder.study import own_manifests
 from consensus_bench.folder.throughput import CAUSE
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.lab.manifest import manifest_settings
+from consensus_bench.measure.execution import measure
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
+from consensus_bench.scenario.resolve import Setup, prepare
+from consensus_bench.scenario.run_list import plan_run
+from consensus_bench.scenario.scenario import make_scenario
 
 QUIET = {"*": {"heartbeat_ms": 1000, "retry_ms": 2000, "election_timeout_ms": [3000, 6000]}}
 

@@ -4,15 +4,15 @@ import pytest
 from model_system import ROUND, Model
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.throughput import make_throughput
-from consensus_bench.experiments.metrics.latency import Latencies
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.search import meets
 from consensus_bench.experiments.throughput.tables import capacity_range
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.latency import Latencies
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.throughput import make_throughput
 
 
 def seconds_of(run):

@@ -4,17 +4,17 @@ import pytest
 from model_system import ROUND, Model, probe, run_line
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.config.throughput import make_throughput
-from consensus_bench.experiments.runs.tables import read_csv
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS
 from consensus_bench.experiments.throughput.run import run_throughput, searches
 from consensus_bench.experiments.throughput.tables import capacity_tables
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
+from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_tables
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.throughput import make_throughput
 
 BATCHED = 1e6 / (10 + 150 / 100)
 MAXIMUM = "max_throughput_ops"

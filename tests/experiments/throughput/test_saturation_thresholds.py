@@ -7,15 +7,15 @@ import pytest
 from model_system import FOUR_SITES, ROUND, probe
 from msgspec.structs import asdict, replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.throughput import from_file, make_throughput
-from consensus_bench.experiments.runs.windows import FullestWindows, LinkWindow
 from consensus_bench.experiments.throughput.causes import cost, explained
 from consensus_bench.experiments.throughput.hot_key import KeyCheck, lowest_collapse
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.throughput.search import Capacity, bottleneck, find_capacity, predicted
 from consensus_bench.experiments.throughput.sweep import sweep_run
 from consensus_bench.experiments.throughput.tables import all_up_to_date, capacity_range
+from consensus_bench.measure.windows import FullestWindows, LinkWindow
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.throughput import from_file, make_throughput
 
 
 def planned(options=None, profile=None, **changes):

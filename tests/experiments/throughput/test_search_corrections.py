@@ -9,15 +9,15 @@ from msgspec.structs import replace
 from searching import planned, searched
 
 from consensus_bench.experiments import throughput
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.lag import Lag
-from consensus_bench.experiments.runs import probes
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.search import find_capacity, predicted
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure import probes
+from consensus_bench.measure.metrics.lag import Lag
 from consensus_bench.measure.outcome import Outcome
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 LAGS_LATE = ROUND | {"protocols": ["epaxos"]}
 """A protocol that does not declare ``paces_catch_up``."""

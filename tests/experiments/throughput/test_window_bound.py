@@ -3,11 +3,11 @@
 import pytest
 from msgspec.structs import replace
 
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import measure
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.measure.execution import measure
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 
 
 @pytest.mark.slow

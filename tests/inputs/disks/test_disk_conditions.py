@@ -5,7 +5,7 @@ import json
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.measured_disks import read_measurement
+from consensus_bench.scenario.measured_disks import read_measurement
 
 ETCD = "etcd_disk_wal_fsync_duration_seconds"
 USUAL = {"writes": 5000, "syncs": 4999, "jobs": 1, "engine": "sync", "depth": 1, "block": 4096, "ms": 8000, "error": 0}

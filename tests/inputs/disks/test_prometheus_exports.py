@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config import measured_disks
-from consensus_bench.experiments.config.measured_disks import read_measurement
-from consensus_bench.experiments.config.profile_tables import with_measurement
 from consensus_bench.inputs.disks.query_results import WEEK_QUERY
+from consensus_bench.scenario import measured_disks
+from consensus_bench.scenario.measured_disks import read_measurement
+from consensus_bench.scenario.profile_tables import with_measurement
 
 FSYNC = "etcd_disk_wal_fsync_duration_seconds_bucket"
 WRITE = "etcd_disk_wal_write_duration_seconds_bucket"

@@ -10,13 +10,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.command_line import command_line
-from consensus_bench.experiments.config.failover import make_failover
-from consensus_bench.experiments.config.flag_values import option_tables
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import load_scenario, make_scenario, scenario_toml
 from consensus_bench.inputs.workloads.trace_file import NO_SIZE, parse_trace
 from consensus_bench.inputs.workloads.trace_layout import TRACE_KEYS, TraceLayout
+from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.failover import make_failover
+from consensus_bench.scenario.flag_values import option_tables
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import load_scenario, make_scenario, scenario_toml
 from consensus_bench.simulation.operations import KINDS
 
 UNIX = 1_750_000_000

@@ -14,8 +14,8 @@ from worlds import MS, geography
 
 from consensus_bench.contract import LOST
 from consensus_bench.contract.values import wire_bytes
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.common.flow_control import (
     CHUNK_BYTES,
     HEADER_BYTES,

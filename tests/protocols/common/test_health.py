@@ -8,10 +8,10 @@ from health_runs import ALL, FIVE, LEADER_BASED, THREE, A, B, C, D, E, Run
 from raft_network import RaftNetwork
 
 from consensus_bench.contract import Context
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.common.health import LeaderHealth, Report
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 slow = pytest.mark.slow

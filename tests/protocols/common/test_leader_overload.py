@@ -4,8 +4,8 @@ import pytest
 from checking_helpers import slow_except
 from fault_worlds import loaded
 
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
 

@@ -9,15 +9,15 @@ from consensus_bench.checking.explorer.bounds import Bounds
 from consensus_bench.checking.explorer.campaign import explore
 from consensus_bench.contract import LOST, Command
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.execution import measure
 from consensus_bench.protocols.common.batching import ForwardBatch
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Forward
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 
 PUT = Command(1, 1, "put", "x", 7)
 GET = Command(2, 1, "get", "x")

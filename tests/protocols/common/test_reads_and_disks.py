@@ -8,15 +8,15 @@ from paxos_network import Network
 
 from consensus_bench.contract import Command
 from consensus_bench.contract.context import BROADCAST, SEND
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.by_kind import is_of_kind
-from consensus_bench.experiments.metrics.latency import column, latencies_ns
-from consensus_bench.experiments.runs.measure import measure
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.by_kind import is_of_kind
+from consensus_bench.measure.metrics.latency import column, latencies_ns
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 
 OLD, NEW, OTHER = Command(1, 1, "put", "x", 1), Command(1, 2, "put", "x", 2), Command(2, 1, "put", "y", 3)
 MODES = [(Raft, "lease"), (Raft, "index"), (MultiPaxos, "lease"), (MultiPaxos, "index")]

@@ -12,7 +12,7 @@ from checking_helpers import slow, slow_except, slow_if
 from fault_worlds import MATRIX, loaded
 from worlds import geography
 
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS

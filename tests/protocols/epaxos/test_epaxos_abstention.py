@@ -11,7 +11,6 @@ from epaxos_steps import SOSP13, STAR, TOQ, corrupt, dequeue, every_rule_set, pr
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.contract import CORRUPT, Context
 from consensus_bench.contract.steps import Deliver
-from consensus_bench.experiments.config.scenario import make_scenario
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.batching import AcceptBatch
 from consensus_bench.protocols.epaxos.messages import (
@@ -27,6 +26,7 @@ from consensus_bench.protocols.epaxos.messages import (
 from consensus_bench.protocols.epaxos.recovery import Validate
 from consensus_bench.protocols.epaxos.repair.abstention import REPAIRING, KnownCommand, LostInstances
 from consensus_bench.protocols.epaxos.snapshots import IMAGE, Install
+from consensus_bench.scenario.scenario import make_scenario
 
 X, Y = (0, 0), (4, 0)
 

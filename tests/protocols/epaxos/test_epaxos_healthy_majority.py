@@ -7,8 +7,8 @@ from worlds import geography
 
 from consensus_bench.contract.context import SEND, SEND_UNSYNCED
 from consensus_bench.contract.steps import Deliver
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.epaxos.core import BLOCKING_SWEEPS
 from consensus_bench.protocols.epaxos.messages import (
     Accept,

@@ -9,14 +9,14 @@ from loaded_runs import large
 from msgspec.structs import replace
 
 from consensus_bench.contract.steps import Deliver
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.common.peers import Probe, ProbeReply
 from consensus_bench.protocols.epaxos.batching import AcceptBatch, PreAcceptBatch, PreAcceptBatchReply
 from consensus_bench.protocols.epaxos.messages import Accept, PreAccept, PreAcceptOk, PreAcceptReply
 from consensus_bench.protocols.epaxos.payloads import PayloadMissing, split
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 SHAPES = {

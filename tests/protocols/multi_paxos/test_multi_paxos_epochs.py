@@ -14,7 +14,7 @@ from consensus_bench.checking.random_runs import run_seeds
 from consensus_bench.contract import Cluster, Command
 from consensus_bench.contract.context import SEND_UNSYNCED
 from consensus_bench.contract.steps import Deliver, Request, step
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import Forward, Heartbeat
 from consensus_bench.protocols.multi_paxos.epochs import Outdated

@@ -16,8 +16,8 @@ from consensus_bench.contract import Cluster, Command, ConfigError, Effect, Repl
 from consensus_bench.contract.context import ANSWER, READ
 from consensus_bench.contract.registry import make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import Accept, Accepted, Forward, Heartbeat, Nack, Prepare, Promise
 from consensus_bench.protocols.multi_paxos.leases import Extend, Extended

@@ -19,7 +19,7 @@ from consensus_bench.contract import LOST, OPERATOR, Cluster, Command, Effect, H
 from consensus_bench.contract.context import NOTE, READ
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import (
     Accept,

@@ -11,14 +11,14 @@ from raft_network import MS, RaftNetwork
 from consensus_bench.checking.harness.trace import read_trace, write_trace
 from consensus_bench.checking.random_runs import run_seeds
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.scenario import load_scenario
 from consensus_bench.protocols.common.ticks import ticked_range
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries
 from consensus_bench.protocols.raft.etcd import RaftEtcd
 from consensus_bench.report.failover.etcd_differences import etcd_caveats
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import load_scenario
 
 LIKE_ETCD = {"periodic_quorum_check": True, "transfer_on_step_down": False, "tick_timeouts": True}
 both_protocols = pytest.mark.parametrize(("protocol", "options"), [(RaftEtcd, {}), (MultiPaxos, LIKE_ETCD)])

@@ -7,11 +7,8 @@ from raft_network import MS, RaftNetwork
 
 from consensus_bench.checking.random_runs import run_seeds
 from consensus_bench.contract import Command, ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
 from consensus_bench.protocols.common.peers import Probe
 from consensus_bench.protocols.raft import Raft
@@ -19,6 +16,9 @@ from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflic
 from consensus_bench.protocols.raft.hashicorp import RaftHashicorp
 from consensus_bench.protocols.raft.inflights import CommitNotice, Noticed
 from consensus_bench.protocols.raft.pre_vote import PreVote
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.world import World
 
 SURVIVORS = (1, 2)

@@ -3,7 +3,7 @@
 import pytest
 from health_runs import FIVE, B, C, E, Run
 
-from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.measure.metrics.latency import column
 
 
 @pytest.mark.parametrize(

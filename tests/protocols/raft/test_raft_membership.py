@@ -17,7 +17,7 @@ from consensus_bench.checking.harness.world import Summary
 from consensus_bench.checking.random_runs import Faults, Scheduler
 from consensus_bench.contract import LOST, OPERATOR, ChangeMembers, ConfigError, HandOver, PropertyViolated, Snapshot
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.protocols.common.leadership import NO_LEASE
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries

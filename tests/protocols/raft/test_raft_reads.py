@@ -29,8 +29,8 @@ from consensus_bench.contract import (
 from consensus_bench.contract.context import ANSWER, READ
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
-from consensus_bench.experiments.metrics.latency import column
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, RequestVote, Vote
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed

@@ -19,7 +19,7 @@ from consensus_bench.contract import Cluster, Context, Effect, PropertyViolated,
 from consensus_bench.contract.context import FORGET, INSTALL, PERSIST, TAKE_SNAPSHOT
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, step
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.protocols.common.sessions import Sessions
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict, Vote

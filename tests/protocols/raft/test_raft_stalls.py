@@ -3,10 +3,10 @@
 import pytest
 from health_runs import A, B, C, Run
 
-from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.experiments.metrics.latency import column
+from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.world import World
 
 MS = 1_000_000

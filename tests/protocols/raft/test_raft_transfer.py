@@ -20,7 +20,7 @@ from consensus_bench.contract import CORRUPT, OPERATOR, Cluster, Effect, HandOve
 from consensus_bench.contract.context import BROADCAST, NOTE, SEND, SET_TIMER
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.protocols.common.leadership import NO_LEASE
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, RequestVote, Vote

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from consensus_bench.experiments.metrics.treatment import missed
+from consensus_bench.measure.metrics.treatment import missed
 from consensus_bench.report.common.outcomes.verdicts import beyond_chance, is_left_to_chance
 
 

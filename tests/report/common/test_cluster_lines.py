@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 import consensus_bench
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.checks import general_warnings, safety_line
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.common.setup.conditions import machine_lines

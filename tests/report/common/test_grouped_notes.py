@@ -1,6 +1,6 @@
 """A screen names the combinations of a study once for all notes on them."""
 
-from consensus_bench.report.common.notes import Note, grouped
+from consensus_bench.report.notes import Note, grouped
 
 
 def limited(opening, fact, advice=""):

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from scipy.stats import quantile_test
 
-from consensus_bench.report.common.noisy_tails import percentile_interval, seeds_disagree, tail_mark
+from consensus_bench.report.noisy_tails import percentile_interval, seeds_disagree, tail_mark
 
 
 @pytest.mark.parametrize(("count", "share"), [(75, 0.95), (200, 0.9), (1000, 0.99), (5001, 0.99)])

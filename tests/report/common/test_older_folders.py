@@ -14,7 +14,7 @@ from click.testing import CliRunner
 
 import consensus_bench
 from consensus_bench.cli import group
-from consensus_bench.experiments.runs import tables
+from consensus_bench.folder import latency_tables as tables
 
 OLDER = Path(__file__).parents[1] / "older"
 

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.setup.presets import batching_alone, saturated_without
 
 

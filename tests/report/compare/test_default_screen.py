@@ -9,7 +9,7 @@ import run_folder
 from rich.console import Console
 
 from consensus_bench.experiments.comparison.run import FILES
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report import load, print_summary
 from consensus_bench.report.common.setup.conditions import conditions
 from consensus_bench.report.compare.page.opening import opening

@@ -5,7 +5,7 @@ import pytest
 import run_folder
 from comparison_rows import printed
 
-from consensus_bench.experiments.runs.tables import FAULTS
+from consensus_bench.folder.latency_tables import FAULTS
 from consensus_bench.report.compare.scores import comparison_scores
 from consensus_bench.report.compare.summary import setup_lines
 from consensus_bench.report.load import load

@@ -7,10 +7,10 @@ import pytest
 from example_topics import DOWNTIME, MEAN, part, row, topic
 from msgspec.structs import replace
 
+from consensus_bench.inputs.tabular.writing import open_csv
 from consensus_bench.report.document.winners import verdicts_as_data
 from consensus_bench.report.estimates import of_seeds, of_trials
 from consensus_bench.report.tidy import tidy_frame, write_tidy
-from consensus_bench.tabular.writing import open_csv
 
 
 def test_a_verdict_has_its_values_margins_and_rows():

@@ -10,13 +10,13 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from rich.console import Console
 
-from consensus_bench.report.common.notes import Note
 from consensus_bench.report.document.blocks import Figure, Fold, Part, Text
 from consensus_bench.report.document.html import notebook_html, page_html
 from consensus_bench.report.document.markdown import page_markdown
 from consensus_bench.report.document.screens import topic_blocks
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.document.terminal import document_text, print_document
+from consensus_bench.report.notes import Note
 
 TOPIC = topic(
     row(a=(111, 187), b=(166, 288), details=(part("trip", a=0, b=97.6), part("rest", a=111, b=68.4))),

@@ -8,13 +8,13 @@ import pandas as pd
 import pytest
 from matplotlib.figure import Figure
 
-from consensus_bench.experiments.config.failover import prepare_failover
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.report.common.drawing.chart_data import chart_data
 from consensus_bench.report.failover import timeline
 from consensus_bench.report.failover.charts import draw_timeline, throughput, throughput_lanes, timeline_table
 from consensus_bench.report.failover.sections import FailoverReport
 from consensus_bench.report.failover.timeline import timeline_of
+from consensus_bench.scenario.failover import prepare_failover
 
 OLDER = Path(__file__).parents[1] / "older" / "failover"
 

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.topics.real_code import leader_disk_caveats
 from consensus_bench.simulation.faults.parsing import parse_fault
 

@@ -9,9 +9,9 @@ from fault_rows import cells, crashes, details, doubts, scores_of, topic_of, tri
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.notes import notes_among
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.impact import hits_all_sites_of_some
+from consensus_bench.report.notes import notes_among
 from consensus_bench.report.ranking import duel
 from consensus_bench.report.tidy import tidy_frame
 from consensus_bench.report.topics.downtime_notes import setting_notes

@@ -5,7 +5,7 @@ import math
 import pandas as pd
 import pytest
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.migrations.tables import migrate_latencies
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.latency import commit_row, latency_topic

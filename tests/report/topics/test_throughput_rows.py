@@ -5,7 +5,7 @@ import math
 import pandas as pd
 import pytest
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.document.winners import verdicts_as_data
 from consensus_bench.report.model import Facts
 from consensus_bench.report.ranking import duel, verdict

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 from fault_worlds import loaded
 
-from consensus_bench.experiments.runs.measure import run_and_check
+from consensus_bench.measure.execution import run_and_check
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
 

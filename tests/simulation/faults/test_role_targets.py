@@ -5,9 +5,9 @@ from random import Random
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.config.resolve import prepare
-from consensus_bench.experiments.config.run_list import plan
-from consensus_bench.experiments.config.scenario import make_scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import plan
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.faults.targets import choose, parse_selector
 from consensus_bench.simulation.world import World

@@ -2,7 +2,7 @@
 
 import pytest
 
-from consensus_bench.verification.parsing.edn import EdnError, Keyword, Symbol, read, read_simple, read_value, write
+from consensus_bench.inputs.histories.edn import EdnError, Keyword, Symbol, read, read_simple, read_value, write
 
 
 def values(text: str) -> list[object]:

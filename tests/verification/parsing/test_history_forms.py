@@ -12,7 +12,7 @@ from click.testing import CliRunner
 
 from consensus_bench.cli.check_history import command
 from consensus_bench.contract import ConfigError
-from consensus_bench.verification.parsing.reader import read_history
+from consensus_bench.inputs.histories.reader import read_history
 
 Event = tuple[int, str, str, object]
 """Process, type, operation and value."""

@@ -13,7 +13,7 @@ from click.testing import CliRunner
 
 from consensus_bench.cli.check_history import command
 from consensus_bench.contract import ConfigError
-from consensus_bench.verification.parsing.reader import read_history
+from consensus_bench.inputs.histories.reader import read_history
 
 
 class Op(NamedTuple):

@@ -8,10 +8,10 @@ from itertools import cycle
 from typing import Any
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.experiments.config.flag_values import names
 from consensus_bench.report.common.drawing.colours import COLOURS, Looks, recoloured
 from consensus_bench.report.common.drawing.style import legend_options
-from consensus_bench.report.common.formatting import NAMES, display_name, renamed
+from consensus_bench.report.formatting import NAMES, display_name, renamed
+from consensus_bench.scenario.flag_values import names
 
 
 def chosen_protocols(given: str | Sequence[str], known: Sequence[str]) -> list[str]:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import accumulate, zip_longest
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 
-from consensus_bench.experiments.metrics.tails import TRIALS_FOR_P95
+from consensus_bench.measure.metrics.tails import TRIALS_FOR_P95
 from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.drawing.colours import Looks
 from consensus_bench.report.common.drawing.style import (
@@ -22,8 +22,8 @@ from consensus_bench.report.common.drawing.style import (
     subplots,
 )
 from consensus_bench.report.common.drawing.wrapping import wrapped
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.document.table import number, rounded_parts, with_unit
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Estimate, Measure, Row
 
 if TYPE_CHECKING:

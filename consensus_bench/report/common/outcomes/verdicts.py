@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.metrics.plausibility import RESPONDS_EARLY
-from consensus_bench.experiments.metrics.treatment import counts_as_injected
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.plausibility import RESPONDS_EARLY
+from consensus_bench.measure.metrics.treatment import counts_as_injected
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
 

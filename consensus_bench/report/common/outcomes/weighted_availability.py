@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.frames import Frame, Series
 
 _RUN: Final = ("protocol", "seed", "metric")

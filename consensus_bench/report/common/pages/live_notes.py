@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.notes import Note, as_notes
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.report.notes import Note, as_notes
 
 MIN_TRIALS: Final = 20
 

@@ -9,10 +9,10 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.config.elections import one_way_bounds
-from consensus_bench.experiments.config.shared_settings import DEFAULT_TOPOLOGY
-from consensus_bench.experiments.runs.typed_manifest import Manifest, RecordedScenario
-from consensus_bench.topology import load_topology, topology_names
+from consensus_bench.folder.typed_manifest import Manifest, RecordedScenario
+from consensus_bench.inputs.latency.loading import load_topology, topology_names
+from consensus_bench.scenario.elections import one_way_bounds
+from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
 
 _START_OF_TIMING: Final = {
     "last-heartbeat": "Time is measured from the last heartbeat that the followers received",

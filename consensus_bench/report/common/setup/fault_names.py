@@ -7,7 +7,7 @@ from typing import Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.runs.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import (
     Named,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.text import joined
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import display_name
+from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.places import Places
+from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT

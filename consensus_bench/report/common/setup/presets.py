@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from consensus_bench.contract.registry import split_entry
-from consensus_bench.experiments.config.system_presets import imitates_system, options_under_load
-from consensus_bench.experiments.runs.typed_manifest import Manifest
-from consensus_bench.report.common.formatting import display_name
-from consensus_bench.report.common.notes import Note, as_notes
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.report.formatting import display_name
+from consensus_bench.report.notes import Note, as_notes
+from consensus_bench.scenario.system_presets import imitates_system, options_under_load
 
 
 def system_presets(manifest: Manifest) -> dict[str, str]:

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.report.common.formatting import display_name
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import (
     Named,
     named_fault,
     named_target,
 )
+from consensus_bench.report.formatting import display_name
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 _SITE_KEYS: Final = ("sites", "client_sites", "leader", "witnesses", "learners", "preferred_leaders")

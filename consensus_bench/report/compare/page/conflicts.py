@@ -6,7 +6,6 @@ import math
 from itertools import groupby
 from typing import Any, Final
 
-from consensus_bench.report.common.formatting import display_name, latency_cell, under_each
 from consensus_bench.report.common.setup.roles import counting_notes
 from consensus_bench.report.compare.deviations import sweep_deviation_lines
 from consensus_bench.report.compare.latency import sweep_topic
@@ -16,6 +15,7 @@ from consensus_bench.report.compare.samples.latency_rows import conflict_levels,
 from consensus_bench.report.compare.samples.summary import kinds_of, with_kind
 from consensus_bench.report.document.blocks import Block, Figure, Table, Text, paragraphs
 from consensus_bench.report.document.screens import topic_blocks
+from consensus_bench.report.formatting import display_name, latency_cell, under_each
 from consensus_bench.report.frames import records
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.topics.latency import MIN_SAMPLES

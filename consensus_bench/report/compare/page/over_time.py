@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from consensus_bench.report.common.formatting import under_each
 from consensus_bench.report.common.outcomes.faults import effects, kind_descriptions, rows_of, shown_faults
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.setup.members import membership_changes
 from consensus_bench.report.compare.plots.over_time import before_and_after
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Table, Text, method
+from consensus_bench.report.formatting import under_each
 from consensus_bench.report.frames import records
 from consensus_bench.report.load import ComparisonFolder
 

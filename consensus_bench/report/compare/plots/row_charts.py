@@ -9,9 +9,9 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.metrics.by_kind import OPERATION_KINDS
-from consensus_bench.experiments.metrics.latency import rounded
 from consensus_bench.folder.comparison import HEAVY_LOAD
+from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS
+from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.drawing.row_chart import RowChart, too_few_trials
 from consensus_bench.report.common.drawing.style import NOT_MEASURED
 from consensus_bench.report.common.outcomes.caveats import infinite_labels

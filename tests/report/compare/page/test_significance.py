@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from scipy.stats import ttest_1samp, ttest_rel
 from text_checks import mentions
 
-from consensus_bench.experiments.metrics.intervals import (
+from consensus_bench.measure.metrics.intervals import (
     MIN_BOOTSTRAP_RUNS,
     Interval,
     difference,

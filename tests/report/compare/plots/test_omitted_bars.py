@@ -10,7 +10,7 @@ import run_folder
 from matplotlib.figure import Figure
 
 from consensus_bench.api.regressions import DiffResult
-from consensus_bench.experiments.metrics.intervals import Interval
+from consensus_bench.measure.metrics.intervals import Interval
 from consensus_bench.report.compare.plots import charts, row_charts
 from consensus_bench.report.diff import Change
 from consensus_bench.report.load import load

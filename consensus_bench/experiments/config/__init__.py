@@ -1,1 +1,0 @@
-"""Scenarios: reading, validating and resolving them into a list of runs."""

@@ -1,1 +1,0 @@
-"""Executing runs and storing their results in a run folder."""

@@ -1,0 +1,191 @@
+"""Writes the operations and the per-second timeline as Parquet, one run at a time to limit memory use."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S, column, due_within, latencies_ns, window_of
+from consensus_bench.measure.metrics.staleness import local_read_column
+from consensus_bench.measure.outcome import Finished
+from consensus_bench.measure.run import Run
+from consensus_bench.simulation.operations import KINDS, NEVER, PATHS
+
+if TYPE_CHECKING:
+    from consensus_bench.measure.metrics.latency import Table
+
+_TIMES: Final = ("due_ns", "sent_ns", "committed_ns", "executed_ns", "answered_ns")
+
+
+class _ParquetFile:
+    """The rows of the ``finished`` runs that passed their checks, by protocol, seed and client site."""
+
+    def __init__(self, finished: Finished, protocols: Sequence[str], sites: Sequence[str]) -> None:
+        self.finished = finished
+        self.protocols = list(protocols)
+        self.sites = list(sites)
+
+    def schema(self) -> Any:
+        """The Arrow schema."""
+        raise NotImplementedError
+
+    def columns(self, run: Run, table: Table) -> list[Any]:
+        """The columns of one run, in schema order."""
+        raise NotImplementedError
+
+    def __call__(self, path: Path) -> None:
+        """Write the file, with a row group per run."""
+        import pyarrow as pa
+        import pyarrow.parquet as pq
+
+        with pq.ParquetWriter(path, self.schema(), compression="zstd") as writer:
+            for run, outcome in self.finished:
+                if outcome.numbers:
+                    writer.write_table(pa.table(self.columns(run, outcome.operations), schema=self.schema()))
+
+    def labelled(self, run: Run, count: int) -> tuple[Any, Any]:
+        """Return the ``protocol`` and ``seed`` columns for ``count`` rows of ``run``."""
+        import numpy as np
+
+        number = self.protocols.index(run.protocol)
+        return _dictionary_array(np.full(count, number, np.int32), self.protocols), np.full(count, run.seed, np.int64)
+
+
+def _dictionary_type() -> Any:
+    import pyarrow as pa
+
+    return pa.dictionary(pa.int32(), pa.string())
+
+
+def _dictionary_array(codes: Any, names: Sequence[str]) -> Any:
+    import pyarrow as pa
+
+    return pa.DictionaryArray.from_arrays(pa.array(codes.astype("int32")), pa.array(list(names), pa.string()))
+
+
+def _nullable(values: Table) -> Any:
+    import pyarrow as pa
+
+    return pa.array(values, pa.int64(), mask=values == NEVER)
+
+
+class OperationsFile(_ParquetFile):
+    """``operations.parquet`` has one row per operation. ``measured`` marks those included in the summary."""
+
+    def schema(self) -> Any:
+        """Times are in ns, and null for events that never happened."""
+        import pyarrow as pa
+
+        names = _dictionary_type()
+        number = pa.int64()
+        return pa.schema(
+            [
+                ("protocol", names), ("seed", number), ("site", names), ("client", number), ("sequence", number),
+                ("key", number), ("kind", names), *((name, number) for name in _TIMES), ("path", names),
+                ("attempts", number), ("value", number), ("result", number), ("measured", pa.bool_()),
+                ("given_up_ns", number), ("staleness_ns", number), ("outdated", pa.bool_()),
+            ]
+        )  # fmt: skip
+
+    def columns(self, run: Run, table: Table) -> list[Any]:
+        import pyarrow as pa
+
+        protocol, seed = self.labelled(run, len(table))
+
+        def plain(name: str) -> Any:
+            return pa.array(column(table, name), pa.int64())
+
+        has_response = column(table, "answered_ns") != NEVER
+        is_measured = due_within(table, window_of(run.settings)) & has_response
+        outdated = local_read_column(table, "outdated")
+
+        return [
+            protocol,
+            seed,
+            _dictionary_array(column(table, "site"), self.sites),
+            plain("client"),
+            plain("sequence"),
+            plain("key"),
+            _dictionary_array(column(table, "kind"), KINDS),
+            *(_nullable(column(table, name)) for name in _TIMES),
+            _dictionary_array(column(table, "path"), PATHS),
+            plain("attempts"),
+            _nullable(column(table, "value")),
+            _nullable(column(table, "result")),
+            pa.array(is_measured),
+            _nullable(column(table, "given_up_ns")),
+            _nullable(local_read_column(table, "staleness_ns")),
+            pa.array(outdated == 1, mask=outdated == NEVER),
+        ]
+
+
+class TrialsFile(OperationsFile):
+    """``operations.parquet`` of a failover experiment, with the additional column ``fault``."""
+
+    def __init__(
+        self, finished: Finished, protocols: Sequence[str], sites: Sequence[str], faults: Sequence[str]
+    ) -> None:
+        super().__init__(finished, protocols, sites)
+        self.faults = list(faults)
+
+    def schema(self) -> Any:
+        import pyarrow as pa
+
+        return super().schema().append(pa.field("fault", _dictionary_type()))
+
+    def columns(self, run: Run, table: Table) -> list[Any]:
+        import numpy as np
+
+        number = self.faults.index(run.fault)
+        return [*super().columns(run, table), _dictionary_array(np.full(len(table), number, np.int32), self.faults)]
+
+
+class TimelineFile(_ParquetFile):
+    """``timeline.parquet`` has the completions and response time per site and second, including idle seconds."""
+
+    def schema(self) -> Any:
+        """Latencies are in ms, and null for a second without completions."""
+        import pyarrow as pa
+
+        names = _dictionary_type()
+        return pa.schema(
+            [
+                ("protocol", names), ("seed", pa.int64()), ("site", names), ("second", pa.int32()),
+                ("completed_ops", pa.int64()), ("mean_ms", pa.float64()), ("max_ms", pa.float64()),
+            ]
+        )  # fmt: skip
+
+    def columns(self, run: Run, table: Table) -> list[Any]:
+        import numpy as np
+        import pyarrow as pa
+
+        completed = table[column(table, "answered_ns") != NEVER]
+        answered_second = column(completed, "answered_ns") // NS_PER_S
+        latency_ns = latencies_ns(completed, "execute")
+
+        # The timeline has a row per site and second. Responses may arrive after the run's nominal end.
+        last_second = int(answered_second.max(initial=-1))
+        seconds = max(int(np.ceil(run.settings.duration_s)), last_second + 1)
+        sites = len(self.sites)
+        rows = sites * seconds
+        row_of_operation = column(completed, "site") * seconds + answered_second
+
+        count = np.bincount(row_of_operation, minlength=rows)
+        total_ns = np.zeros(rows, np.int64)
+        np.add.at(total_ns, row_of_operation, latency_ns)
+        longest_ns = np.zeros(rows, np.int64)
+        np.maximum.at(longest_ns, row_of_operation, latency_ns)
+        mean_ms = total_ns / np.maximum(count, 1) / NS_PER_MS
+        empty = count == 0
+
+        protocol, seed = self.labelled(run, rows)
+        return [
+            protocol,
+            seed,
+            _dictionary_array(np.repeat(np.arange(sites), seconds), self.sites),
+            np.tile(np.arange(seconds, dtype=np.int32), sites),
+            count.astype(np.int64),
+            pa.array(mean_ms, pa.float64(), mask=empty),
+            pa.array(longest_ns / NS_PER_MS, pa.float64(), mask=empty),
+        ]

@@ -1,0 +1,1 @@
+"""Reads and checks histories that other tools recorded. ``reader.read_history`` detects the format."""

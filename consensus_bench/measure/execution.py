@@ -1,0 +1,373 @@
+"""Executes and verifies one run. A run that violates a safety property yields a verdict but no measurements."""
+
+from __future__ import annotations
+
+import gc
+import re
+import sys
+import traceback
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from copy import deepcopy
+from functools import partial
+from itertools import islice
+from pathlib import PurePath
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from consensus_bench.contract import Command, ConfigError, PropertyViolated, user_code
+from consensus_bench.contract.errors import HostError
+from consensus_bench.contract.text import explain
+from consensus_bench.measure.metrics.backlog import backlog
+from consensus_bench.measure.metrics.by_kind import latencies_by_kind
+from consensus_bench.measure.metrics.lag import lags
+from consensus_bench.measure.metrics.latency import (
+    METRICS,
+    column,
+    fast_share,
+    measured,
+    throughput,
+    window_of,
+    with_stalls,
+)
+from consensus_bench.measure.metrics.staleness import local_read_column, with_staleness
+from consensus_bench.measure.metrics.weighted import weighted_in_run
+from consensus_bench.measure.outcome import CLOSED_LOOP, Numbers, Outcome
+from consensus_bench.measure.run import Run, Stopped
+from consensus_bench.measure.settling import settle_and_check
+from consensus_bench.measure.steady_state import lead_into_load, service, usage_without_stragglers
+from consensus_bench.measure.windows import fullest_windows
+from consensus_bench.simulation.operations import KIND_CODES, KINDS, NEVER, Operations
+from consensus_bench.simulation.outage_probes import add_probes
+from consensus_bench.simulation.process_loading import ProcessError
+from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import SECOND_NS
+from consensus_bench.verification import Check, History
+from consensus_bench.verification.local_reads import CONSISTENT_PREFIX, LINEARIZABLE_WRITES
+from consensus_bench.verification.online import NON_TRIVIALITY
+
+if TYPE_CHECKING:
+    from consensus_bench.measure.metrics.latency import Table
+
+LINEARIZABILITY: Final = "linearizability"
+ANSWERED: Final = "every operation answered"
+PUT: Final = KIND_CODES["put"]
+CHUNK: Final = 1 << 16
+"""The number of operations that are converted to Python objects at a time."""
+_TRACEBACK_FOLDERS: Final = re.compile(r"""(?<=File ")[^"\n]*[/\\](?=[^/\\"\n]+[/\\][^/\\"\n]+", line)""")
+"""A stored traceback names each file with only its own folder, and so has no path of the user's machine."""
+NO_ERROR: Final = "the protocol runs without an error"
+
+
+def violation_in_repeat(repeat: Outcome, change: str) -> Outcome:
+    """Return the outcome of a trial that violated a property when it was repeated with ``change``."""
+    violated = [check for check in repeat.checks if check.verdict == "violated"]
+    checks = [check.with_detail(f"{check.explanation} (in the trial's repeat with {change})") for check in violated]
+    return msgspec.structs.replace(repeat, checks=checks)
+
+
+@contextmanager
+def collector_paused() -> Iterator[None]:
+    """Postpone garbage collection until the world is unreachable, so that one pass frees it.
+
+    Otherwise the collector scans the world's logs once per generation during the checks, and frees them much later.
+    """
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
+
+
+@collector_paused()
+def measure(run: Run, stop: Callable[[], bool] = bool) -> Outcome:
+    """Simulate ``run``, which is no trial. Raises ``Stopped`` once ``stop()`` returns true."""
+    world = started(partial(World, run.settings))
+    if isinstance(world, Outcome):
+        return world
+
+    add_probes(world, run.probes)
+    if run.lead_in:
+        world.env.spawn(lead_into_load(world, run.lead_in))
+    outcome = run_and_check(world, stop)
+
+    numbers = outcome.numbers and _for_run(run, outcome.numbers, world, outcome.operations)
+    outcome = msgspec.structs.replace(outcome, numbers=numbers)
+    return allowing_unanswered(outcome) if run.purpose == "capacity" else outcome
+
+
+def started(build: Callable[[], World]) -> World | Outcome:
+    """Return the new world, or the outcome of a run whose protocol raises an exception in its constructor."""
+    try:
+        return build()
+    except (ConfigError, MemoryError):
+        raise
+    except Exception as error:
+        return msgspec.structs.replace(_failed(error, 0), source=Operations().table())
+
+
+def _for_run(run: Run, numbers: Numbers, world: World, table: Table) -> Numbers:
+    """Add the measurements that only some runs ask for."""
+    window = window_of(run.settings)
+    if run.fits_usage:
+        numbers = msgspec.structs.replace(numbers, usage=usage_without_stragglers(world, fitted=True))
+
+    if run.lead_in:
+        at_full_load = table[column(table, "due_ns") >= run.lead_in.until_s * SECOND_NS]
+        numbers = msgspec.structs.replace(
+            numbers,
+            backlog=backlog(at_full_load, window),
+            service=service(table, window),
+            must_keep_up=world.must_keep_up(),
+        )
+
+    if run.purpose in ("load", "conflict", "workload", "capacity") and run.shares:
+        window = with_stalls(window, table)
+        by_share = {str(name): weighted_in_run(table, window, name, run.shares) for name in METRICS}
+        numbers = msgspec.structs.replace(numbers, by_share=by_share)
+    return numbers
+
+
+def allowing_unanswered(outcome: Outcome) -> Outcome:
+    """Drop the check that a run fails if it is expected to leave operations incomplete."""
+    return msgspec.structs.replace(outcome, checks=[check for check in outcome.checks if check.property != ANSWERED])
+
+
+def run_and_check(world: World, stop: Callable[[], bool] = bool) -> Outcome:
+    """Run a fresh ``world``, verify it and close it."""
+
+    def progress(_done: float) -> None:
+        if stop():
+            raise Stopped
+
+    try:
+        failure = _guarded(world, partial(world.run, progress))
+        table = _sorted(world)
+        return msgspec.structs.replace(failure or _verified(world, table, progress), source=table)
+    finally:
+        world.close()
+
+
+def _verified(world: World, table: Table, progress: Callable[[float], None]) -> Outcome:
+    checks = [
+        *world.verifier.finish(),
+        *_check_clients(world, table),
+        _check_completion(table, world),
+    ]
+    if any(check.verdict == "violated" for check in checks):
+        return Outcome(checks, None)
+
+    numbers = _numbers(world, table)
+    if world.protocol.counts_replies:
+        numbers = deepcopy(numbers)  # the run continues, but its measurement is over
+        failure = _guarded(world, lambda: checks.append(settle_and_check(world, table, progress)))
+        if failure is not None:
+            return failure
+        if checks[-1].verdict == "violated":
+            return Outcome(checks, None)
+    return Outcome(checks, numbers)
+
+
+def _guarded(world: World, simulate: Callable[[], None]) -> Outcome | None:
+    """Call ``simulate``. Return the outcome of the run if it ends with a violation or an exception."""
+    try:
+        simulate()
+    except PropertyViolated as violation:
+        return Outcome([Check(violation.name, "violated", len(world.operations), violation.explanation)], None)
+    except Exception as error:  # report an exception in a protocol, and let the other runs continue
+        if isinstance(error, Stopped | MemoryError | ProcessError | HostError):
+            raise
+        group = None if world.groups is None else world.groups.raised_in
+        return _failed(error, len(world.operations), group)
+    return None
+
+
+def _check_clients(world: World, table: Table) -> list[Check]:
+    """Check the chosen commands and the responses against the requests. A violation names its group, if it has one."""
+    checks = [check_requested(world.verifier.chosen(), table), *check_history(table)]
+    groups = world.groups
+    if groups is None or all(check.verdict != "violated" for check in checks):
+        return checks
+    owners = [groups.layout.group_of(key) for key in column(table, "key").tolist()]
+    for group, part in enumerate(groups.verifier.parts):
+        rows = table[[owner == group for owner in owners]]
+        for check in (check_requested(map(groups.as_issued, part.chosen()), table), *check_history(rows)):
+            if check.verdict == "violated":
+                return [check.with_detail(f"group {group}: " + check.explanation)]
+    return checks
+
+
+def _failed(error: Exception, operations: int, group: int | None = None) -> Outcome:
+    """The outcome of a run that ended with an exception."""
+    where = "" if group is None else f"group {group}: "
+    check = Check(NO_ERROR, "violated", operations, f"{where}{type(error).__name__}: {error}{_users_line(error)}")
+    lines = "".join(traceback.format_exception(error))
+    return Outcome([check], None, _TRACEBACK_FOLDERS.sub("", lines))
+
+
+def _users_line(error: Exception) -> str:
+    """Quote the last line of the user's own code that ran before ``error``, if there is one."""
+    for frame, number in reversed([*traceback.walk_tb(error.__traceback__)]):
+        if _is_users_module(frame.f_globals.get("__name__", ""), frame.f_globals.get("__file__") or ""):
+            [step] = traceback.StackSummary.extract([(frame, number)])
+            return f" ({PurePath(step.filename).name}, line {number}, in {step.name}: {step.line})"
+    return ""
+
+
+def _is_users_module(name: str, file: str) -> bool:
+    """An installed package is a library, unless the user's code was loaded from it."""
+    if any(name in snapshot.sources for snapshot in user_code.snapshots().values()):
+        return True
+    is_installed = not {"site-packages", "dist-packages"}.isdisjoint(PurePath(file).parts)
+    return not is_installed and name.partition(".")[0] not in {"consensus_bench", *sys.stdlib_module_names}
+
+
+def _sorted(world: World) -> Table:
+    """Sort the operations by arrival time, so that the order does not depend on response times."""
+    import numpy as np
+
+    table = world.operations.table()
+    order = np.lexsort((column(table, "sequence"), column(table, "client"), column(table, "due_ns")))
+    ordered: Table = table[order]
+    return ordered if world.visible_stores is None else with_staleness(ordered, world.visible_stores.checker.served)
+
+
+def check_requested(chosen: Iterable[Command], table: Table) -> Check:
+    """Check that every chosen command matches a request in client, sequence number, kind, key and value."""
+    import numpy as np
+
+    client = column(table, "client")
+    sequence = column(table, "sequence")
+    ordered = table[np.lexsort((sequence, client))]
+    counts = np.bincount(client)  # sequence numbers start at 1 and have no gaps
+    requested = np.stack([column(ordered, name) for name in ("kind", "key", "value")], axis=1)
+
+    remaining = iter(chosen)
+    compared = 0
+    while True:
+        commands = list(islice(remaining, CHUNK))
+        if not commands:
+            return Check(NON_TRIVIALITY, "holds", compared, "every chosen command was submitted by a client")
+        compared += len(commands)
+
+        invalid = _unrequested(commands, requested, counts)
+        if invalid is not None:
+            detail = explain("{} is chosen, but no client submitted it", invalid)
+            return Check(NON_TRIVIALITY, "violated", compared, detail)
+
+
+def _unrequested(commands: list[Command], requested: Table, counts: Table) -> Command | None:
+    """Return one of ``commands`` that no client submitted, if there is one.
+
+    ``requested`` holds the kind, key and value of each request, ordered by client and sequence number. ``counts`` holds
+    each client's number of requests.
+    """
+    import numpy as np
+
+    request_counts = counts.tolist()  # a list is several times faster to index
+    for command in commands:
+        if not _is_well_formed(command, request_counts):
+            return command
+
+    first_row = (np.cumsum(counts) - counts).tolist()
+    rows = np.array([first_row[command.client] + command.sequence - 1 for command in commands])
+    contents = [(KIND_CODES[command.kind], command.key, command.value or NEVER) for command in commands]
+    differs = (requested[rows] != np.array(contents, dtype=np.int64)).any(axis=1)
+    return commands[int(differs.argmax())] if differs.any() else None
+
+
+def _is_well_formed(command: Command, counts: list[int]) -> bool:
+    """Whether a client issued this sequence number, and the command's kind and key are well-formed."""
+    known = 0 <= command.client < len(counts) and 1 <= command.sequence <= counts[command.client]
+    return known and command.kind in KIND_CODES and type(command.key) is int
+
+
+def check_history(table: Table) -> list[Check]:
+    """Check the client history except for its local reads, which were checked when they were served."""
+    is_local = local_read_column(table, "staleness_ns") != NEVER
+    if not is_local.any():
+        return [check_linearizable(table)]
+    return [
+        msgspec.structs.replace(check_linearizable(table[~is_local]), property=LINEARIZABLE_WRITES),
+        Check(CONSISTENT_PREFIX, "holds", int(is_local.sum()), "local reads return committed, possibly stale values"),
+    ]
+
+
+def check_linearizable(table: Table) -> Check:
+    """Check the client history, treating each key as an initially empty register."""
+    history = History()
+    names = ("client", "key", "kind", "value", "result", "sent_ns", "answered_ns")
+    for start in range(0, len(table), CHUNK):
+        chunk = table[start : start + CHUNK]
+        for client, key, kind, value, result, sent, responded in zip(
+            *(column(chunk, name).tolist() for name in names), strict=True
+        ):
+            history.append(
+                client, key, KINDS[kind], value, None if result == NEVER else result, sent,
+                None if responded == NEVER else responded,
+            )  # fmt: skip
+    verdict = history.check()
+    detail = verdict.detail
+    returned_values = int(((column(table, "kind") != PUT) & (column(table, "answered_ns") != NEVER)).sum())
+    if not returned_values and verdict.verdict == "holds":
+        detail += "; no operation returns a value, so the check is vacuous"
+    return Check(LINEARIZABILITY, verdict.verdict, verdict.checked, detail)
+
+
+def _check_completion(table: Table, world: World) -> Check:
+    """Check that every operation received a response, except those whose clients crashed.
+
+    This is not a safety property, but missing responses bias the latency statistics.
+    """
+    drain_s = world.settings.drain_s
+    abandoned = world.population.abandoned()
+    missing = int((column(table, "answered_ns") == NEVER).sum()) - abandoned
+    exclusion = f" (excluding {abandoned} whose clients crashed)" if abandoned else ""
+    if not missing:
+        detail = f"all operations completed within {drain_s:g} s of the last arrival{exclusion}"
+        return Check(ANSWERED, "holds", len(table), detail)
+    detail = f"{missing} of {len(table)} operations had no response {drain_s:g} s after the last arrival{exclusion}"
+    return Check(ANSWERED, "not decided", len(table), detail)
+
+
+def _unelected_leaders(world: World) -> list[int]:
+    if world.protocol.has_leader and not (world.elections or world.fault_log or world.groups):
+        with suppress(Exception):  # a protocol that is only measured needs no working ``view``
+            return [each.me for each in world.machines if each.replica.view().leader == each.me]
+    return []
+
+
+def _numbers(world: World, table: Table) -> Numbers:
+    window = window_of(world.settings)
+    throughput_ops = throughput(table, window)
+
+    by_kind = latencies_by_kind(table, window)
+    commit = by_kind.pop("commit")
+    execute = by_kind.pop("execute")
+    queue_growth = backlog(table, window) if world.workload.rate else CLOSED_LOOP
+
+    return Numbers(
+        commits=round(throughput_ops * window.seconds),
+        throughput_ops=throughput_ops,
+        commit=commit,
+        execute=execute,
+        by_kind=by_kind,
+        fast_share=fast_share(measured(table, window)),
+        usage=usage_without_stragglers(world),
+        facts=dict(sorted(world.facts.items())),
+        elections=world.elections,
+        unelected_leaders=_unelected_leaders(world),
+        faults=world.fault_log,
+        backlog=queue_growth,
+        metrics=world.metrics,
+        suspicions=world.suspicions,
+        lags=lags(world.progress),
+        fullest_windows=fullest_windows(world),
+        must_keep_up=[] if world.settings.has_faults else world.must_keep_up(),
+        duration_s=world.settings.duration_s,
+        group_elections=world.group_elections,
+        diagnosis=world.diagnosis,
+    )

@@ -1,0 +1,423 @@
+"""Latency samples and their summary statistics.
+
+Percentiles use the nearest-rank method, so each is an observed latency. weighted.py combines sites and runs.
+
+An operation that starves under load completes only when the load stops, so its latency reflects the length of the run.
+If operations are stuck in this way, their latencies are right-censored at the end of the load and the distribution is
+estimated as in Kaplan and Meier, "Nonparametric estimation from incomplete observations" (1958). A statistic that grows
+with the length of the run is infinite here and "unbounded" in reports. Operations that only wait for a stall to end
+are not censored (stalls.py).
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
+
+import msgspec
+
+from consensus_bench.measure.metrics.stalls import only_stalled
+from consensus_bench.simulation.operations import COLUMNS, NEVER
+
+if TYPE_CHECKING:
+    import numpy as np
+    from numpy.typing import NDArray
+
+    from consensus_bench.simulation.world_state import Settings
+
+    Table: TypeAlias = NDArray[np.int64]
+    """One row per operation, with the columns of ``simulation.operations.COLUMNS``."""
+    Mask: TypeAlias = NDArray[np.bool_]
+
+Metric: TypeAlias = Literal["commit", "execute"]
+METRICS: Final[tuple[Metric, ...]] = ("commit", "execute")
+NS_PER_MS: Final = 1_000_000
+NS_PER_S: Final = 1_000_000_000
+PERCENTILES: Final = (0.5, 0.9, 0.95, 0.99, 0.999)
+ROUNDING: Final = 1e-9
+"""Tolerance for floating-point error in survival probabilities."""
+STUCK: Final = 5
+"""Operations still in flight when the load ends count as stuck if the oldest has waited longer than any completed
+operation, and longer than this multiple of the median latency. The second condition is waived if the backlog grows or
+too few operations completed to estimate the median."""
+GROWTH: Final = 1.1
+"""A statistic counts as growing if it exceeds this multiple of its value in the first half of the window."""
+MAX_WINDOW_FRACTION: Final = 0.2
+"""A run is too short to estimate latencies above this fraction of its measurement window."""
+MAX_STUCK_CONTRIBUTION: Final = 0.05
+"""The mean latency is reported as unbounded if stuck operations contribute more than this fraction of it."""
+HANDFUL: Final = 10
+"""So few waiting operations are no queue in a light run. They may each wait for a client timeout."""
+_LIGHT_RUN: Final = 100
+_SIGNIFICANT: Final = 2
+"""A backlog's growth is significant beyond this many standard deviations."""
+
+
+def rounded(value: float) -> str:
+    """Format a number with at least two significant digits: 3,254 and 316, but 1.5 and 0.83."""
+    size = float(f"{abs(value):.1e}")  # 9.96 is formatted like 10
+    digits = 1 - math.floor(math.log10(size)) if size else 0
+    return f"{value:,.{max(0, digits)}f}"
+
+
+class Window(msgspec.Struct, frozen=True):
+    """The measurement window of a run, in ns of simulated time."""
+
+    start_ns: int
+    end_ns: int
+    replayed: bool = False
+    """Whether the workload is a recorded trace. A trace has a fixed end, so its latencies are not censored."""
+    stalled: bool | None = None
+    """Whether stalls account for the run's high latencies, which are then not censored. None if not yet determined."""
+    rising: bool = False
+    """Whether the backlog of the whole run grows. It is determined together with ``stalled``."""
+
+    @property
+    def seconds(self) -> float:
+        """The length of the window."""
+        return (self.end_ns - self.start_ns) / NS_PER_S
+
+
+def window_of(settings: Settings) -> Window:
+    """The measurement window of a run."""
+    start_ns = round(settings.warmup_s * NS_PER_S)
+    end_ns = round(settings.duration_s * NS_PER_S)
+    return Window(start_ns, end_ns, replayed=settings.workload.keys == "trace")
+
+
+class Latencies(msgspec.Struct, frozen=True):
+    """Latency statistics in ms. A value is None without samples, and infinite if it grows with the run's length.
+
+    ``count`` is the number of completed operations, including those that completed after the load ended.
+    ``stuck_share`` estimates the fraction of operations that never complete while the load lasts.
+    """
+
+    count: int
+    mean_ms: float | None = None
+    p50_ms: float | None = None
+    p90_ms: float | None = None
+    p95_ms: float | None = None
+    p99_ms: float | None = None
+    p999_ms: float | None = None
+    max_ms: float | None = None
+    stuck_share: float | None = None
+
+
+class LatencySamples(NamedTuple):
+    """The latency samples of one or more runs, censored at the end of the load."""
+
+    elapsed_ns: Table
+    """Each operation's latency or, for a censored sample, its time in flight until it was censored."""
+    completed: Mask
+    """False for a censored sample: the operation was in flight when the load ended, or its client crashed."""
+    latency_ns: Table
+    """The uncensored latencies of all completed operations."""
+    interval_ns: int
+    """The length of one run's measurement window."""
+    rising: bool
+    """Whether the number of operations in flight kept growing in any run."""
+    steady: bool
+    """Whether each client's consecutive responses were under 1 s apart. If so, high latency is not an outage."""
+    half: LatencySamples | None
+    """The samples as if the run had ended halfway through the window. They show whether a statistic grows with time."""
+
+
+def column(table: Table, name: str) -> Table:
+    """One column of a table of operations."""
+    values: Table = table[:, COLUMNS.index(name)]
+    return values
+
+
+def due_within(table: Table, window: Window) -> Mask:
+    """Select the operations that arrived within the window, whether or not they completed."""
+    due = column(table, "due_ns")
+    within: Mask = (due >= window.start_ns) & (due < window.end_ns)
+    return within
+
+
+def measured(table: Table, window: Window) -> Table:
+    """The completed operations that arrived within the window."""
+    rows: Table = table[due_within(table, window) & (column(table, "answered_ns") != NEVER)]
+    return rows
+
+
+def latencies_ns(table: Table, metric: Metric) -> Table:
+    """The latency of each completed operation, measured from its scheduled arrival.
+
+    Response time ends when the client receives the response. Commit latency excludes the time between commit and
+    execution at the responding replica.
+    """
+    latency = column(table, "answered_ns") - column(table, "due_ns")
+    if metric == "commit":
+        latency = latency - (column(table, "executed_ns") - column(table, "committed_ns"))
+    return latency
+
+
+def throughput(table: Table, window: Window) -> float:
+    """Completions per second within the window."""
+    response_ns = column(table, "answered_ns")
+    return int(((response_ns >= window.start_ns) & (response_ns < window.end_ns)).sum()) / window.seconds
+
+
+def with_stalls(window: Window, table: Table) -> Window:
+    """Determine ``stalled``. Do so before selecting a site, whose operations may wait for another site's stall."""
+    if window.stalled is not None:
+        return window
+    issued = table[column(table, "due_ns") < window.end_ns]
+    looks_stalled = only_stalled(issued, window.end_ns, window.start_ns) or _only_retries_wait(table, window)
+    stalled = looks_stalled and not _grows_before_slowest(table, window)
+    return msgspec.structs.replace(window, stalled=stalled, rising=not stalled and _backlog_grows(table, window))
+
+
+def _only_retries_wait(table: Table, window: Window) -> bool:
+    """Whether a light run ends with a handful of operations in flight, some retried, and all get their response.
+
+    If a site has only such operations, nothing shows how quick it is otherwise. A client that waits throughout the
+    window has none at all, so its wait would go unseen.
+    """
+    if ((column(table, "due_ns") < window.start_ns) & (column(table, "answered_ns") >= window.end_ns)).any():
+        return False
+
+    rows = table[due_within(table, window)]
+    answered_ns = column(rows, "answered_ns")
+    waiting = rows[answered_ns >= window.end_ns]
+    is_light = len(rows) < _LIGHT_RUN and len(waiting) <= HANDFUL
+    return is_light and bool((answered_ns != NEVER).all() and (column(waiting, "attempts") > 1).any())
+
+
+def latency_samples(table: Table, window: Window, metric: Metric) -> LatencySamples:
+    """Return the latency samples of the operations that arrived within ``window``, which ends when the load does."""
+    if window.replayed or with_stalls(window, table).stalled:
+        drained_ns = int(column(table, "answered_ns").max(initial=window.end_ns)) + 1
+        return _censored_samples(table, Window(window.start_ns, drained_ns), metric, None)
+    middle = Window(window.start_ns, (window.start_ns + window.end_ns) // 2)
+    half = _censored_samples(table, middle, metric, None)
+    return _censored_samples(table, window, metric, half)
+
+
+def _censored_samples(table: Table, window: Window, metric: Metric, half: LatencySamples | None) -> LatencySamples:
+    import numpy as np
+
+    rows = table[due_within(table, window)]
+    due = column(rows, "due_ns")
+    abandoned_ns = column(rows, "given_up_ns")
+    has_response = column(rows, "answered_ns") != NEVER
+    end = due + latencies_ns(rows, metric)
+    completed = has_response & (end < window.end_ns)
+    censored_at = np.where(abandoned_ns == NEVER, window.end_ns, np.minimum(abandoned_ns, window.end_ns))
+    return LatencySamples(
+        elapsed_ns=np.where(completed, end, censored_at) - due,
+        completed=completed,
+        latency_ns=(end - due)[has_response],
+        interval_ns=window.end_ns - window.start_ns,
+        rising=half is not None and _backlog_grows(table, window),
+        steady=half is not None and _is_steady(rows[completed]),
+        half=half,
+    )
+
+
+def _is_steady(completed: Table) -> bool:
+    import numpy as np
+
+    client = column(completed, "client")
+    at = column(completed, "answered_ns")
+    order = np.lexsort((at, client))
+    same_client = np.diff(client[order]) == 0
+    return bool((np.diff(at[order])[same_client] < NS_PER_S).all())
+
+
+def _backlog_grows(table: Table, window: Window) -> bool:
+    """Whether the backlog grows throughout the window, or significantly in each of its last three quarters.
+
+    One site has few operations, so if the whole run's backlog grows, only its growth over the three quarters together
+    has to be significant.
+
+    Leave this test and that of backlog.py as they are. On 1,230 runs with a known capacity, none of eight other rules
+    did better, and one test for both did worse: a false alarm hardly moves a search, but withholds a right latency.
+    """
+    import numpy as np
+
+    if _grows_throughout(table, window):
+        return True
+
+    later = _in_flight_by_quarter(table, window)[1:]
+    if window.rising and (np.diff(later) > 0).all():
+        later = later[[0, -1]]
+    return bool((_growth_scores(later) > _SIGNIFICANT).all())
+
+
+def _grows_before_slowest(table: Table, window: Window) -> bool:
+    """Whether a queue has grown before the slowest operation arrives. An overload can itself cause an election."""
+    rows = measured(table, window)
+    slowest = latencies_ns(rows, "execute").argmax()
+    before = Window(window.start_ns, int(column(rows, "due_ns")[slowest]))
+    return _grows_throughout(table, before)
+
+
+def _in_flight_by_quarter(table: Table, window: Window) -> Table:
+    """Count the operations in flight at the window's start, and at the end of each quarter."""
+    import numpy as np
+
+    due = np.sort(column(table, "due_ns"))
+    response_ns = np.sort(column(table, "answered_ns")[column(table, "answered_ns") != NEVER])
+    times = np.linspace(window.start_ns, window.end_ns, 5)
+    in_flight: Table = np.searchsorted(due, times) - np.searchsorted(response_ns, times)
+    return in_flight
+
+
+def _grows_throughout(table: Table, window: Window) -> bool:
+    """Whether a queue grows in every quarter, and significantly in the two weakest together."""
+    weakest, second, *_ = sorted(_growth_scores(_in_flight_by_quarter(table, window)))
+    piles_up = weakest > 0 and (weakest + second) / math.sqrt(2) > _SIGNIFICANT
+    return bool(piles_up) and _later_arrivals_wait_longer(table, window)
+
+
+def _later_arrivals_wait_longer(table: Table, window: Window) -> bool:
+    """They do in a growing queue, but not when they wait for a timeout or for the end of an outage.
+
+    The last quarter is left out, because a queue may drain faster once the load has ended.
+    """
+    import numpy as np
+
+    times = np.linspace(window.start_ns, window.end_ns, 5, dtype=np.int64)
+    quarters = [measured(table, Window(start_ns, end_ns)) for start_ns, end_ns in pairwise(times[:-1])]
+    if not all(map(len, quarters)):
+        return False
+
+    medians_ns = [np.median(latencies_ns(rows, "execute")) for rows in quarters]
+    return all(later > GROWTH * earlier for earlier, later in pairwise(medians_ns))
+
+
+def _growth_scores(counts: Table) -> NDArray[np.float64]:
+    """Return the growth between consecutive Poisson counts, in standard deviations."""
+    import numpy as np
+
+    variances = np.maximum(counts[1:] + counts[:-1], 1)
+    scores: NDArray[np.float64] = np.diff(counts) / np.sqrt(variances)
+    return scores
+
+
+def pooled(samples: Sequence[LatencySamples]) -> LatencySamples:
+    """Pool the samples of several runs."""
+    import numpy as np
+
+    halves = [sample.half for sample in samples if sample.half is not None]
+    return LatencySamples(
+        elapsed_ns=np.concatenate([sample.elapsed_ns for sample in samples]),
+        completed=np.concatenate([sample.completed for sample in samples]),
+        latency_ns=np.concatenate([sample.latency_ns for sample in samples]),
+        interval_ns=samples[0].interval_ns,
+        rising=any(sample.rising for sample in samples),
+        steady=all(sample.steady for sample in samples),
+        half=pooled(halves) if halves else None,
+    )
+
+
+def survival_curve(elapsed_ns: Table, completed: Mask) -> tuple[Table, NDArray[np.float64]]:
+    """The sorted samples and the Kaplan-Meier estimate of the survival function at each."""
+    import numpy as np
+
+    ordered = np.sort(2 * elapsed_ns + ~completed)  # on ties, completed samples precede censored ones
+    at_risk = np.arange(len(ordered), 0, -1)
+    survival: NDArray[np.float64] = np.where(ordered % 2, 1.0, 1 - 1 / at_risk).cumprod()
+    return ordered // 2, survival
+
+
+def summarise(sample: LatencySamples) -> Latencies:
+    """Return the mean and the nearest-rank percentiles. A statistic that grows with the run's length is infinite."""
+    if len(sample.elapsed_ns) == 0:
+        return Latencies(0)
+    import numpy as np
+
+    values, stuck_share = _summary_ms(sample.elapsed_ns, sample.completed, rising=sample.rising)
+    if not stuck_share and len(sample.latency_ns):  # nothing is stuck, so the uncensored latencies are valid
+        values, _ = _summary_ms(sample.latency_ns, sample.latency_ns >= 0, rising=False)
+    if sample.half is not None and len(sample.half.elapsed_ns):
+        before, _ = _summary_ms(sample.half.elapsed_ns, sample.half.completed, rising=sample.rising)
+        long_ms = max(MAX_WINDOW_FRACTION * sample.interval_ns / NS_PER_MS, STUCK * values[1])
+        for index, (value, earlier) in enumerate(zip(values, before, strict=True)):
+            grows = not value <= GROWTH * earlier < math.inf
+            slow = value > long_ms and (stuck_share > 0 or (sample.steady and grows))
+            if slow or (sample.rising and grows):
+                values[index] = math.inf
+        values[1:] = np.maximum.accumulate(values[1:]).tolist()  # all higher percentiles are unbounded too
+    return Latencies(len(sample.latency_ns), *values, stuck_share)  # type: ignore[call-arg]  # one value per field
+
+
+def weighted_percentile_ms(samples: Sequence[LatencySamples], shares: Sequence[float], percentile: float) -> float:
+    """Return a percentile of the mixture in which each of ``samples`` has its share, however many operations it has.
+
+    The result is infinite if the percentile falls among stuck operations. At least one sample must have operations.
+    """
+    [ms] = weighted_percentiles_ms(samples, shares, [percentile])
+    return ms
+
+
+def weighted_percentiles_ms(
+    samples: Sequence[LatencySamples], shares: Sequence[float], percentiles: Iterable[float]
+) -> list[float]:
+    """Like ``weighted_percentile_ms``, for several percentiles of one mixture."""
+    latency_ns, reached = mixture_curve(samples, shares)
+    ranks = [int((reached < percentile - ROUNDING).sum()) for percentile in percentiles]
+    return [int(latency_ns[rank]) / NS_PER_MS if rank < len(latency_ns) else math.inf for rank in ranks]
+
+
+def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) -> tuple[Table, NDArray[np.float64]]:
+    """Return the sorted latencies of ``samples``, and the fraction of their mixture up to each."""
+    import numpy as np
+
+    times = []
+    masses = []
+    total_share = 0.0
+    for sample, share in zip(samples, shares, strict=True):
+        if not len(sample.elapsed_ns):
+            continue
+        ordered, survival = latency_curve(sample)
+        times.append(ordered)
+        masses.append(-share * np.diff(survival, prepend=1.0))
+        total_share += share
+
+    latency_ns = np.concatenate(times)
+    order = np.argsort(latency_ns, kind="stable")
+    return latency_ns[order], np.concatenate(masses)[order].cumsum() / total_share
+
+
+def latency_curve(sample: LatencySamples) -> tuple[Table, NDArray[np.float64]]:
+    """Return the ``survival_curve`` of the completed operations or, if some are stuck, of the censored samples."""
+    is_censored = not len(sample.latency_ns)
+    if len(sample.elapsed_ns) and not is_censored:
+        _, stuck_share = _summary_ms(sample.elapsed_ns, sample.completed, rising=sample.rising)
+        is_censored = stuck_share > 0
+    if is_censored:
+        return survival_curve(sample.elapsed_ns, sample.completed)
+    return survival_curve(sample.latency_ns, sample.latency_ns >= 0)
+
+
+def _summary_ms(elapsed_ns: Table, completed: Mask, *, rising: bool) -> tuple[list[float], float]:
+    """Return the mean, percentiles and maximum, and the fraction of stuck operations.
+
+    If the backlog is ``rising``, every operation in flight at the end counts as stuck.
+    """
+    import numpy as np
+
+    ordered, survival = survival_curve(elapsed_ns, completed)
+    ranks = [int((survival > 1 - percentile + ROUNDING).sum()) for percentile in PERCENTILES]
+    longest_ns = int(ordered[-1])
+    unfinished = float(survival[-1])
+    median_reached = ranks[0] < len(ordered)
+    stuck = unfinished > 0 and (rising or not median_reached or longest_ns > STUCK * int(ordered[ranks[0]]))
+    mean_ns = float(-(np.diff(survival, prepend=1.0) * ordered).sum()) + unfinished * longest_ns
+    max_ms = math.inf if stuck else longest_ns / NS_PER_MS
+    percentiles = [int(ordered[rank]) / NS_PER_MS if rank < len(ordered) else max_ms for rank in ranks]
+    mean_ms = math.inf if stuck and unfinished * longest_ns > MAX_STUCK_CONTRIBUTION * mean_ns else mean_ns / NS_PER_MS
+    return [mean_ms, *percentiles, max_ms], unfinished if stuck else 0.0
+
+
+def fast_share(table: Table) -> float | None:
+    """The fraction of operations on the fast path, among those with a known path. None if there are none."""
+    path = column(table, "path")
+    fast = int((path == 1).sum())
+    slow = int((path == 2).sum())
+    return fast / (fast + slow) if fast + slow else None

@@ -1,0 +1,58 @@
+"""Refuses, or warns of, the faults that a protocol does not support."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from consensus_bench.contract import ConfigError, Replica
+from consensus_bench.inputs.notices import Doubt
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.simulation.faults.kinds import KINDS, Crash, DiskFault, Fault
+from consensus_bench.simulation.faults.parsing import fault_line
+from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
+
+if TYPE_CHECKING:
+    from consensus_bench.scenario.entries import ProtocolEntry
+
+
+def check_host_faults(scenario: Scenario, label: str, protocol: type[Replica]) -> None:
+    """Raise ``ConfigError`` if ``protocol`` runs in a host and ``scenario`` damages a disk."""
+    for name, fault in possible_faults(scenario).items():
+        if protocol.host_spec and _damages_disk(fault):
+            raise ConfigError(f"fault '{name}': {label} runs in a host, which cannot restart from a damaged disk")
+
+
+def check_admin_commands(faults: Sequence[Fault], entries: Sequence[ProtocolEntry]) -> None:
+    """Reject a leadership transfer or membership change in ``faults`` if none of the protocols supports it."""
+    for fault in faults:
+        if len(labels := _ignoring(fault, entries)) == len(entries):
+            raise ConfigError(f"fault '{fault_line(fault)}': {fault.kind} is not supported by {', '.join(labels)}")
+
+
+def unsupported_faults(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> Iterator[str]:
+    """Yield a warning for each kind of fault that some protocols do not support. Disk damage is injected anyway."""
+    faults = possible_faults(scenario).values()
+    for fault in {fault.kind: fault for fault in faults}.values():
+        if labels := _ignoring(fault, entries):
+            warning = f"{fault.kind} is skipped for {', '.join(labels)}: it is not supported"
+            yield Doubt(warning, f"The fault {warning}.")
+    fragile = [entry.label for entry in entries if not entry.protocol.repairs_disks]
+    if fragile and any(map(_damages_disk, faults)):
+        yield f"a lost or damaged disk can violate safety in {', '.join(fragile)}: disk repair is not supported"
+
+
+def possible_faults(scenario: Scenario) -> dict[str, Fault]:
+    """Return the scheduled faults and one of each kind that the nemesis draws, by their names in messages."""
+    scheduled = {fault_line(fault): fault for fault in (*scenario.faults, *getattr(scenario, "background", ()))}
+    drawn = scenario.nemesis.kinds if scenario.nemesis else ()
+    return scheduled | {kind: KINDS[kind]() for kind in drawn if kind in KINDS}
+
+
+def _damages_disk(fault: Fault) -> bool:
+    return isinstance(fault, DiskFault) or (isinstance(fault, Crash) and fault.disk == "lose")
+
+
+def _ignoring(fault: Fault, entries: Sequence[ProtocolEntry]) -> list[str]:
+    message_type = ADMIN_MESSAGES.get(type(fault))
+    return [entry.label for entry in entries if message_type and message_type not in entry.protocol.messages]

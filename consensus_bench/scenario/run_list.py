@@ -1,0 +1,218 @@
+"""Expands a scenario into runs, each with picklable ``Settings`` that a worker process can execute."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from consensus_bench.contract import ConfigError
+from consensus_bench.measure.rates import expected_rate
+from consensus_bench.measure.run import Purpose, Run
+from consensus_bench.scenario.client_forms import own_leader
+from consensus_bench.scenario.entries import ProtocolEntry
+from consensus_bench.scenario.instant_operations import takes_no_time
+from consensus_bench.scenario.resolve import Setup, best_replica
+from consensus_bench.scenario.roles import combined
+from consensus_bench.scenario.run_lengths import SAMPLES
+from consensus_bench.scenario.scenario import AUTO_CONFLICTS, Scenario
+from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.world_state import Settings
+
+MIN_AUTO_CONFLICT_S: Final = 6.0
+"""With ``conflict_levels = "auto"``, the measurement window of each conflict sweep run is cut to a third of its
+configured length, but not below this many seconds."""
+_LONGEST_LEVEL_S: Final = 300.0
+IGNORE_KEYS: Final = ("multi-paxos", "raft", "raft-etcd")
+"""These protocols order all writes alike, whatever their keys."""
+TYPICAL_LATENCY_S: Final = 0.15
+MAX_OPERATIONS: Final = 1_000_000_000
+"""The most operations that one run may have. A run keeps all of them in memory for verification."""
+LARGE_RUN: Final = 1_000_000
+OPERATION_BYTES: Final = 1400
+"""Peak memory per operation, measured with Raft on five replicas at 3,000 ops/s for 10 s and 30 s."""
+
+
+def load_levels(setup: Setup) -> list[float]:
+    """The explicit levels of the load sweep. Automatic levels come from the throughput search instead."""
+    rates = setup.scenario.load_rates
+    return [] if rates == "auto" else list(rates)
+
+
+def conflict_levels(setup: Setup) -> list[float]:
+    """The levels of the conflict sweep, or an empty list if there is no sweep."""
+    levels = setup.scenario.conflict_levels
+    if levels != "auto":
+        return list(levels)
+    return list(AUTO_CONFLICTS) if setup.scenario.workload.keys == "conflict" else []
+
+
+def two_digits(value: float) -> float:
+    """Round to two significant digits."""
+    return float(f"{value:.2g}")
+
+
+def plan(setup: Setup, seeds: Sequence[int] = ()) -> list[Run]:
+    """List the main runs, then the sweeps. An interruption is then least likely to lose the main results.
+
+    ``seeds`` overrides the scenario's seeds for the main runs.
+    """
+    s = setup.scenario
+    runs = [plan_run(setup, "main", entry, seed, None) for seed in seeds or s.seeds for entry in setup.entries]
+    sweeps: tuple[tuple[Purpose, list[float]], ...] = (
+        ("load", load_levels(setup)),
+        ("conflict", conflict_levels(setup)),
+    )
+    return runs + [
+        _sweep_run(setup, purpose, entry, seed, level)
+        for purpose, levels in sweeps
+        for level in levels
+        for seed in s.seeds[: s.sweep_seeds]
+        for entry in setup.entries
+    ]
+
+
+def _sweep_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, level: float) -> Run:
+    """Plan one level. For a protocol that ignores keys, the automatic conflict levels share the highest one's run."""
+    scenario = setup.scenario
+    is_automatic = purpose == "conflict" and scenario.conflict_levels == "auto"
+    if not (is_automatic and entry.spec in IGNORE_KEYS and not setup.workload.reads):
+        return plan_run(setup, purpose, entry, seed, level)
+    return msgspec.structs.replace(plan_run(setup, purpose, entry, seed, max(AUTO_CONFLICTS)), level=level)
+
+
+def expected_operations(setup: Setup, workload: Workload, duration_s: float) -> float:
+    """Estimate the operations in a run, including those that are in flight at its end."""
+    clients = 0 if workload.rate else len(setup.client_sites) * workload.clients
+    return clients + expected_rate(setup.geography, setup.profile, workload) * duration_s
+
+
+def rate_of(settings: Settings) -> float:
+    """Estimate the ops/s of a run while it has no fault."""
+    reads = str(settings.options.get("reads", "log"))
+    return expected_rate(settings.geography, settings.profile, settings.workload, reads)
+
+
+def size_note(setup: Setup) -> str:
+    """A note on the memory that the largest run needs, or an empty string if every run is small."""
+    count = max(expected_operations(setup, run.settings.workload, run.settings.duration_s) for run in plan(setup))
+    if count < LARGE_RUN:
+        return ""
+    gigabytes = count * OPERATION_BYTES / 1e9
+    return f"a run has roughly {two_digits(count):,.0f} operations and may need {gigabytes:,.1f} GB of memory per job"
+
+
+def run_settings(
+    setup: Setup, entry: ProtocolEntry, seed: int, workload: Workload, duration_s: float, warmup_s: float
+) -> Settings:
+    """The settings of a fault-free run at the load of ``workload``. Raises ``ConfigError`` if the run is too large.
+
+    If the workload is a trace, the run uses the trace's operations but not its arrival times. Use ``main_settings`` to
+    replay both. The run starts with the preferred leader, because it may be too short for the leadership to move there.
+    """
+    if workload.from_trace:
+        workload = msgspec.structs.replace(workload, keys="trace-mix")
+
+    count = expected_operations(setup, workload, duration_s)
+    if count > MAX_OPERATIONS:
+        load_setting = "rate" if workload.rate else "clients"
+        raise ConfigError(
+            f"a run of about {two_digits(count):,.0f} operations is too large (limit: {MAX_OPERATIONS:,}); "
+            f"reduce the duration or the {load_setting}"
+        )
+    if takes_no_time(setup, entry, workload):
+        delay = "raise --zone-rtt, or add" if setup.scenario.zone_rtt_ms == 0 else "add --local-rtt or"
+        raise ConfigError(
+            f"{entry.label}: these operations take no simulated time, so a closed loop would issue infinitely many; "
+            f"{delay} --set workload.think_ms=1"
+        )
+
+    trace = setup.replay.mix if setup.replay else None
+    return Settings(
+        protocol=entry.spec,
+        geography=setup.geography,
+        workload=workload,
+        profile=setup.profile,
+        seed=seed,
+        options=entry.options,
+        jitter=setup.jitter,
+        first_leader=setup.for_protocol(entry.label).settled_leader,
+        duration_s=duration_s,
+        warmup_s=warmup_s,
+        client_timeout_ms=setup.scenario.client_timeout_ms,
+        route=setup.scenario.route,
+        trace=trace,
+    )
+
+
+def with_leader(setup: Setup, entry: ProtocolEntry, settings: Settings) -> Settings:
+    """Start with the best leader if the scenario has none, because the first election would outlast a short warm-up."""
+    if settings.first_leader is not None:
+        return settings
+
+    size = len(setup.sites)
+    roles = combined([setup.roles, entry.initial_roles(size)])
+    voters = roles.full_voters(range(size))
+    choice = own_leader(entry.protocol, entry.all_options(size), setup.geography, setup.shares, voters)
+    leader, _ = choice or best_replica(setup.geography, (), settings.route, roles)
+    return msgspec.structs.replace(settings, first_leader=leader)
+
+
+def main_settings(setup: Setup, entry: ProtocolEntry, seed: int) -> Settings:
+    """The settings of a fault-free run with the scenario's own workload, duration and initial leader."""
+    settings = run_settings(setup, entry, seed, setup.workload, setup.scenario.duration, setup.scenario.warmup)
+    trace = setup.replay.main if setup.replay else None
+    leader = setup.for_protocol(entry.label).first_leader
+    return msgspec.structs.replace(settings, workload=setup.workload, trace=trace, first_leader=leader)
+
+
+def plan_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, level: float | None) -> Run:
+    """Plan a main run or one level of a sweep."""
+    scenario = setup.scenario
+    workload, duration, warmup = _load_and_length(setup, purpose, level)
+    if purpose == "main":
+        settings = main_settings(setup, entry, seed)
+        settings = msgspec.structs.replace(
+            settings, faults=scenario.faults, nemesis=scenario.nemesis, processes=scenario.processes
+        )
+        if scenario.processes:
+            settings = msgspec.structs.replace(settings, topology=setup.topology)
+    else:  # faults and processes are timed for the main runs, and would mask the effect of the level
+        settings = with_leader(setup, entry, run_settings(setup, entry, seed, workload, duration, warmup))
+
+    rate = rate_of(settings)
+    layout = setup.layout(entry)
+    if layout and layout.count > 1:  # a group's heartbeat costs about as much as an operation
+        rate += layout.count * 1000 / entry.all_options(len(setup.sites)).heartbeat_ms
+
+    return Run(purpose, entry.label, seed, level, settings, rate * duration, shares=setup.shares)
+
+
+def _load_and_length(setup: Setup, purpose: Purpose, level: float | None) -> tuple[Workload, float, float]:
+    """The workload of a run, and its duration and warm-up in seconds."""
+    scenario = setup.scenario
+    if purpose == "load":
+        assert level is not None
+        workload = msgspec.structs.replace(scenario.workload, rate=level)
+        duration = scenario.load_duration
+        is_default = duration == Scenario().load_duration
+    elif purpose == "conflict":
+        assert level is not None
+        workload = msgspec.structs.replace(scenario.workload, conflict=level)
+        duration = scenario.conflict_duration
+        is_default = duration == Scenario().conflict_duration
+        if scenario.conflict_levels == "auto":
+            measured_s = max(MIN_AUTO_CONFLICT_S, (duration - scenario.sweep_warmup) / 3)
+            duration = min(duration, scenario.sweep_warmup + measured_s)
+    else:
+        return scenario.workload, scenario.duration, scenario.warmup
+
+    if is_default and workload.rate:
+        duration = max(duration, round(scenario.sweep_warmup + level_s(workload.rate), 6))
+    return workload, duration, scenario.sweep_warmup
+
+
+def level_s(rate: float, operations: int = SAMPLES) -> float:
+    """Return the time to measure a sweep's level at ``rate``. Fewer ``operations`` show no p99, and no overload."""
+    return min(operations / rate, _LONGEST_LEVEL_S)

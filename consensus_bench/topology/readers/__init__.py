@@ -1,1 +1,0 @@
-"""Turns a user's latency or price table into RTTs or prices by pair of sites. Start at tables.py."""

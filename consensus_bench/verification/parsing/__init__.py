@@ -1,1 +1,0 @@
-"""Parsers for histories recorded by other tools. ``reader.read_history`` detects the format."""
