@@ -87,7 +87,7 @@ def headline(topic: Topic) -> Headline:
         first, *rest = _win(topic, found)
     else:
         first, *rest = _without_winner(topic, found)
-    return Headline(topic.metric, first, (*rest, *unsaid_doubts(topic), *_quoted(topic), *_changes(topic, found)))
+    return Headline(topic.metric, first, (*rest, *unsaid_doubts(topic), *_quoted(topic), *_changes(topic)))
 
 
 def _win(topic: Topic, found: Verdict) -> Iterator[str]:
@@ -184,19 +184,23 @@ def _quoted(topic: Topic) -> Iterator[str]:
     return (_sentence(_quote([*_ranked([row]), _Quantity(row, 0)][0])) for row in rows if row.is_quoted)
 
 
-def _changes(topic: Topic, found: Verdict) -> Iterator[str]:
-    """Name the other rows that have other winners, and those that clearly deny the winners their win.
+def exceptions(topic: Topic) -> Iterator[tuple[Row, Verdict]]:
+    """Yield the other rows that have other winners, and those that clearly deny the winners their win.
 
     A tie in another kind of quantity denies nothing: a faster protocol is still faster if all are fully available.
     """
     units = {each.measure.unit for each in _ranked(topic.deciding_rows)}
-    changed = []
+    found = verdict(topic.deciding_rows)
     for index, row in enumerate(topic.rows):
-        if index not in topic.deciding and is_ranked(row) and not row.is_quoted:
+        if index not in topic.deciding and is_ranked(row):
             own = verdict([row])
             is_level = own.kind == "tie" and any(each.measure.unit in units for each in _ranked([row]))
             if own.winners != found.winners and (own.kind in ("win", "trade-off") or is_level):
-                changed.append((row, own))
+                yield row, own
+
+
+def _changes(topic: Topic) -> Iterator[str]:
+    changed = [(row, own) for row, own in exceptions(topic) if not row.is_quoted]
     return _outcomes(topic, sorted(changed, key=lambda each: not each[1].winners), ("wins", "win"))
 
 

@@ -9,7 +9,7 @@ from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.model import Topic
 from consensus_bench.report.noisy_tails import legend_for
-from consensus_bench.report.notes import as_notes
+from consensus_bench.report.notes import Note, as_notes
 
 
 def topic_blocks(topic: Topic) -> list[Block]:
@@ -17,7 +17,7 @@ def topic_blocks(topic: Topic) -> list[Block]:
     return [headline(topic), topic_table(topic), *topic_notes(topic)]
 
 
-def topic_notes(topic: Topic) -> list[Block]:
+def topic_notes(topic: Topic) -> list[Note]:
     """Return the sentences below a topic's table."""
     return [*as_notes(topic.notes, "condition", topic.metric)]
 

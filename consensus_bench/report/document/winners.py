@@ -9,8 +9,8 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from consensus_bench.report.document.headline import headline
-from consensus_bench.report.document.table import cell, detail_lines, is_ranked, outcome
+from consensus_bench.report.document.headline import exceptions, headline
+from consensus_bench.report.document.table import cell, detail_lines, outcome
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, notes_among
@@ -47,7 +47,7 @@ def _data(topic: Topic) -> dict[str, Any]:
         **cited,
         "text": " ".join([said.text, *said.details]),
         "causes": [text for row in rows for text in _causes(row)],
-        "exceptions": [*_exceptions(topic, found)],
+        "exceptions": [*_exceptions(topic)],
         "caveats": [note for note in notes_among(topic.notes) if note.kind == "caveat"],
         "notes": [note for note in notes_among(topic.notes) if note.kind != "caveat"],
         "outcomes": {},
@@ -83,11 +83,10 @@ def _causes(row: Row) -> Iterator[str]:
         yield _as_text(label.strip(), dict(zip(row.cells, cells, strict=True)))
 
 
-def _exceptions(topic: Topic, main: Verdict) -> Iterator[str]:
-    for index, row in enumerate(topic.rows):
-        if index not in topic.deciding and is_ranked(row) and (own := verdict([row])).winners != main.winners:
-            text = _as_text(row.label, {name: cell(row, name) for name in row.cells})
-            yield f"{text}; best: {outcome(own, [*row.cells])}"
+def _exceptions(topic: Topic) -> Iterator[str]:
+    for row, own in exceptions(topic):
+        text = _as_text(row.label, {name: cell(row, name) for name in row.cells})
+        yield f"{text}; best: {outcome(own, [*row.cells])}"
 
 
 def _as_text(label: str, cells: dict[str, str]) -> str:

@@ -16,14 +16,14 @@ from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.common.setup.conditions import hot_key_lines, run_lines
 from consensus_bench.report.common.setup.fault_names import fault_heading
 from consensus_bench.report.document.blocks import Block
-from consensus_bench.report.document.headline import headline
-from consensus_bench.report.document.screens import topic_blocks
+from consensus_bench.report.document.headline import exceptions, headline
+from consensus_bench.report.document.screens import topic_blocks, topic_notes
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
-from consensus_bench.report.notes import Note, as_notes, condition, notes_among, open_question
+from consensus_bench.report.notes import Note, condition, open_question
 from consensus_bench.report.topics.downtime import downtime_topic, further_rows
 from consensus_bench.report.topics.fault_details import event_rows, new_leader_rows, site_operation_rows
 from consensus_bench.report.topics.fault_trials import FaultTrials
@@ -111,24 +111,25 @@ def findings(run: FailoverResults) -> list[Block]:
     if len(topics) == 1:
         return topic_blocks(topics[run.faults[0]])
 
-    notes = [note for topic in topics.values() for note in notes_among(topic.notes)]
+    notes = [note for topic in topics.values() for note in topic_notes(topic)]
     common = [note for note in dict.fromkeys(notes) if notes.count(note) == len(topics) or note.kind == "caveat"]
     blocks: list[Block] = []
     for fault, topic in topics.items():
         brief = _brief(topic)
         said = headline(brief)
-        own = [note for note in notes_among(topic.notes) if note not in common]
+        own = [note for note in topic_notes(topic) if note not in common]
         blocks += [
             replace(said, text=f"With {fault}: {said.text}"),
             topic_table(brief),
-            *as_notes(own, metric="failover"),
+            *own,
         ]
     return [*blocks, *common]
 
 
 def _brief(topic: Topic) -> Topic:
-    """Keep the first row, and those that decide or are quoted."""
-    kept = [index for index, row in enumerate(topic.rows) if not index or index in topic.deciding or row.is_quoted]
+    """Keep the first row, and those that the headline rests on or names."""
+    named = [topic.rows[0], *topic.deciding_rows, *(row for row, _ in exceptions(topic))]
+    kept = [index for index, row in enumerate(topic.rows) if row in named or row.is_quoted]
     rows = (
         replace(row, details=tuple(each for each in row.details if isinstance(each, Row) and each.is_quoted))
         for row in map(topic.rows.__getitem__, kept)

@@ -93,6 +93,13 @@ def test_the_headline_counts_a_key_that_stops_however_often_it_does(stalls_ms):
     assert "2.2 s" in text and f"A key stops in {stalls_ms.count(2200)} of 10 trials" in text
 
 
+def test_a_protocol_whose_sites_stop_is_not_said_to_stop_no_key():
+    whole_sites = crashes("mencius", [2000] * 3, key_stall_ms=[0] * 3)
+    one_key = crashes("epaxos", [0] * 3, key_stall_ms=[2200, 0, 0])
+    text = verdict_of(topic_of(whole_sites, one_key, crashes("atlas", [0] * 3, key_stall_ms=[0] * 3)))["text"]
+    assert "A key stops in 0 of 3 trials for Atlas and 1 of 3 trials for EPaxos." in text
+
+
 @pytest.mark.parametrize(("outages", "high_ms"), [(9, 0), (10, 190), (30, 570), (76, 1900)])
 def test_the_range_of_an_untypical_median_reaches_the_mean(outages, high_ms):
     topic = topic_of(crashes("epaxos", [1900] * outages + [0] * (100 - outages)))
