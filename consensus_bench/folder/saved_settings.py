@@ -48,6 +48,19 @@ def changed_defaults(before: Path, after: Path) -> list[str]:
     return chosen + [name for name in options if name not in given]
 
 
+def is_only_restated(key: str, folder: Path, manifest: Mapping[str, Any], scenario: Mapping[str, Any]) -> bool:
+    """Whether ``key`` of ``scenario`` writes out the former options or costs that ``manifest`` only implies."""
+    stored = manifest["scenario"]
+    if "former_options" not in manifest or key not in stored or key not in scenario:
+        return False
+    if key == "profile":
+        return resolved(stored[key]) == resolved(scenario[key])
+    if key == "options":
+        as_given = {**manifest, "options": {label: {} for label in manifest.get("options", {})}}
+        return _options(folder, as_given) == _options(folder, as_given | {"scenario": {**stored, key: scenario[key]}})
+    return False
+
+
 def setups_in(folder: Path) -> list[Mapping[str, Any]]:
     """Return the resolved settings in a manifest: one table, or one for each combination of a study."""
     manifest = read_manifest(folder) or {}

@@ -24,6 +24,7 @@ from consensus_bench.files.output import check_output, publish, write_atomically
 from consensus_bench.folder.files import PROCESS_FILES, RUNS
 from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
 from consensus_bench.folder.other_releases import how_to_continue, other_release, this_release
+from consensus_bench.folder.saved_settings import is_only_restated
 from consensus_bench.folder.tables import Results, Tables, write_tables
 from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.inputs.notices import warn_once
@@ -207,6 +208,8 @@ def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
         stored = scenario
 
     differences = different(stored, scenario)
+    if manifest and claim is None:
+        differences = [key for key in differences if not is_only_restated(key, folder, manifest, scenario)]
     if differences:
         raise _different_run_error(folder, manifest, differences)
 
