@@ -90,7 +90,7 @@ def test_redirected_output_has_the_table_once_and_before_the_report(sweeps, tmp_
     monkeypatch.setattr("consensus_bench.api.results.Comparison.write_report_with", write_report)
     line = f"compare --protocols raft --clients 1 --duration 2 --runs 1 --jobs 1 --out {tmp_path} {sweeps}"
     before, after = CliRunner().invoke(group, line.split(), catch_exceptions=False).stdout.split("REPORT\n")
-    assert (before.count("response time,"), before.count("safety"), len(after.splitlines())) == (1, 1, 2)
+    assert (before.count("mean: trip to leader"), before.count("safety"), len(after.splitlines())) == (1, 1, 2)
 
 
 def test_a_log_names_only_a_long_phase(monkeypatch):
