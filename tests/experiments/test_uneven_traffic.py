@@ -255,6 +255,7 @@ def test_diff_does_not_take_the_correction_for_a_regression(
     file = before.folder / "manifest.json"
     manifest = json.loads(file.read_bytes())
     manifest["code"]["version"] = release
+    manifest["format"] = 1
     file.write_text(json.dumps(manifest))
 
     assert consensus_bench.diff(before.folder, after.folder).exit_status == status

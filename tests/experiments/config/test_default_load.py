@@ -187,7 +187,7 @@ def test_a_protocol_that_does_not_keep_up_fails_its_limit_and_the_others_are_ran
     }
     answer = result.winners[0]
     assert [*answer["winners"]] == ["epaxos"]
-    [advice] = [text for text in answer["causes"] if "--rate" in text]
+    [advice] = [text for text in answer["notes"] if "--rate" in text]
     assert float(advice.rstrip(".").split()[-1]) == approx(70, rel=0.2)
 
 

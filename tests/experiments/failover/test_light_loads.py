@@ -115,7 +115,7 @@ def test_no_light_load_turns_a_downtime_into_none(protocol, settings):
 )
 def test_probes_do_not_lower_the_mean_latency(protocol, settings):
     results = (run_trial(trial_of(protocol, plan=plan, **settings)) for plan in (probed_trials, trials))
-    probed_ms, unprobed_ms = (result.impact.outages["ALL"].before_ms for result, _ in results)
+    probed_ms, unprobed_ms = (result.impact.outages["ALL"].before_ms for result in results)
     assert probed_ms == pytest.approx(unprobed_ms, rel=0.05)
 
 

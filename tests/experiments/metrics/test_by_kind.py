@@ -128,17 +128,17 @@ def test_a_study_checks_the_combinations_that_have_the_kind(tmp_path: Path) -> N
 def test_an_earlier_folder_gets_the_columns_from_its_operations(mixed: Path, tmp_path: Path) -> None:
     folder = shutil.copytree(mixed, tmp_path / "earlier")
     stored = pd.read_csv(folder / "summary.csv").drop(columns=[*variants(Latencies.__struct_fields__)])
-    stored.assign(p50_ms=7.0).to_csv(folder / "summary.csv", index=False)
-    expected = consensus_bench.load(mixed).summary.assign(p50_ms=7.0)
+    stored.assign(max_ms=7.0).to_csv(folder / "summary.csv", index=False)
+    expected = consensus_bench.load(mixed).summary.assign(max_ms=7.0)
     pd.testing.assert_frame_equal(consensus_bench.load(folder).summary, expected, atol=1e-6)
 
 
 @pytest.mark.slow
 def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> None:
     folder = shutil.copytree(mixed, tmp_path / "after")
-    pd.read_csv(folder / "summary.csv").eval("write_p50_ms = 2 * write_p50_ms").to_csv(
-        folder / "summary.csv", index=False
-    )
+    summary = pd.read_csv(folder / "summary.csv")
+    summary[["write_p50_ms", "write_sites_p50_ms"]] *= 2
+    summary.to_csv(folder / "summary.csv", index=False)
     found, _ = compare_folders(mixed, folder)
     assert {"read_mean_ms", "write_execute_p99_ms"} <= {each.measure for each in found}
     assert [each.measure for each in found if each.is_worse(0.5)] == ["write_p50_ms"]

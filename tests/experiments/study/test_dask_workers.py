@@ -17,5 +17,5 @@ def test_idle_threads_are_noted_once(threads, notes):
         distributed.LocalCluster(n_workers=2, protocol="tcp://", **settings) as local,
         closing(Cluster(local.scheduler_address, messages.append)) as cluster,
     ):
-        assert [cluster.processes, cluster.processes] == [2, 2]
+        assert [cluster.processes(10), cluster.processes(10)] == [2, 2]
     assert ["2 of the workers' 6" in each for each in messages] == [True] * notes
