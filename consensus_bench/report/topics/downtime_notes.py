@@ -46,6 +46,8 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
         yield condition("No client survives.")
     if trials.whole["leader_changes"].gt(0).any() and medians.keys() & {*manifest.leaderless}:
         yield from family_notes(manifest)
+    if with_local_reads(manifest, manifest.protocols) and manifest.workload.reads == 1:
+        yield "Local reads need no quorum, and the workload has no writes."
     yield from setting_notes(manifest, {name: ms for name, ms in medians.items() if stalls_ms.get(name) == 0})
     yield from _waits(trials)
     if trials.whole["end_state"].eq("unsettled").any():
@@ -78,9 +80,7 @@ def family_notes(manifest: Manifest) -> Iterator[str]:
 
 
 def setting_notes(manifest: Manifest, medians_ms: dict[str, float]) -> Iterator[str]:
-    """Name the settings that hide an outage or cause one. ``medians_ms`` must not be those of a stopped key."""
-    if with_local_reads(manifest, manifest.protocols) and manifest.workload.reads == 1:
-        yield "Local reads need no quorum, and the workload has no writes."
+    """Name the settings that cause an outage or risk one. ``medians_ms`` must not be those of a stopped key."""
     down = [name for name, ms in medians_ms.items() if 0 < ms < math.inf and name in manifest.leaderless]
     if thrifty := [name for name in down if manifest.options_of(name).get("thrifty")]:
         yield f"Under {_names(thrifty)}, a request first goes to only as many replicas as it needs (thrifty quorums)."
