@@ -1,4 +1,4 @@
-"""Keep results/ small: convert figures to palette images, and keep only a selection of the counterexample diagrams."""
+"""Keep results/ small: use palette images, repack the operations, and keep only some counterexample diagrams."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from io import BytesIO
 from pathlib import Path
 from typing import Final
 
+import pyarrow as pa
+import pyarrow.parquet as pq
 from PIL import Image
 
 from consensus_bench.files.output import CHECKSUMS, writing
@@ -29,8 +31,21 @@ def palette_png(png: bytes) -> bytes:
         return output.getvalue()
 
 
+def repacked(file: Path) -> bytes:
+    """Return a Parquet file with the same row groups, at about half the size. Times gain nothing from a dictionary."""
+    with pq.ParquetFile(file) as source, BytesIO() as output:
+        categories = [field.name for field in source.schema_arrow if pa.types.is_dictionary(field.type)]
+        settings = {"compression": "zstd", "compression_level": 15, "use_dictionary": categories}
+        with pq.ParquetWriter(output, source.schema_arrow, **settings) as writer:
+            for group in range(source.num_row_groups):
+                writer.write_table(source.read_row_group(group))
+        return output.getvalue()
+
+
 def compress(folder: Path) -> None:
-    """Shrink the figures of one result, except those of its runs. A second call changes nothing."""
+    """Shrink the files of one result, except those of its runs. A second call changes nothing."""
+    for path in folder.glob("operations.parquet"):
+        overwrite(path, repacked(path))
     if folder.name == "break":
         _drop_diagrams(folder / "report.md")
     for path in sorted(folder.rglob("*.png")):
