@@ -23,7 +23,7 @@ def changed_by(factor, measures, significant=True):
 
 
 def printed(result):
-    return [row[1].split()[0] for table in tables_in(result.document()) for row in table.rows]
+    return [row[1].split()[0] for table in tables_in(result.section()) for row in table.rows]
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def printed(result):
 def test_only_the_printed_table_loses_rows(factor, significant, expected):
     result = changed_by(factor, MAIN + SECONDARY, significant)
     assert printed(result) == expected
-    assert len(expected) + sum(numbers(" ".join(texts_in(result.document())))) == len(MAIN + SECONDARY)
+    assert len(expected) + sum(numbers(" ".join(texts_in(result.section())))) == len(MAIN + SECONDARY)
     assert len(result.scores) == len(result.results) == len(MAIN + SECONDARY)
 
 
@@ -50,7 +50,7 @@ def test_the_times_of_elections_have_no_weighted_counterpart_and_stay():
 
 def test_no_advice_refers_to_a_row_that_is_not_printed():
     for measure, is_advised in (("commit_p99_ms", False), ("execute_p99_ms", True)):
-        assert ("--runs" in " ".join(texts_in(changed_by(1.2, [measure], significant=False).document()))) == is_advised
+        assert ("--runs" in " ".join(texts_in(changed_by(1.2, [measure], significant=False).section()))) == is_advised
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_no_advice_refers_to_a_row_that_is_not_printed():
 )
 def test_an_uneven_interval_has_both_its_ends(ratio, expected):
     change = Change({"protocol": "raft"}, "execute_p99_ms", 100, 100 * ratio.mean, ratio, True)
-    [table] = tables_in(DiffResult([change], {}, threshold=5).document())
+    [table] = tables_in(DiffResult([change], {}, threshold=5).section())
     assert numbers(table.rows[0][-2]) == expected
 
 
