@@ -55,7 +55,7 @@ SURVIVING_WAIT: Final = "failover_surviving_sites_wait_ms"
 TRIAL_METRICS: Final = (*RECOVERIES, *WAITS, SURVIVING_SITES, SURVIVING_WAIT)
 SCORECARD_LATENCIES: Final = ("commit_p50_ms", "commit_p99_ms", "execute_p50_ms", "execute_p99_ms")
 MAXIMA: Final = ("max_throughput_ops", "max_throughput_batched_ops")
-_BY_OPTIONS: Final = ("max_throughput_configured_ops", "max_throughput_best_ops")
+MAXIMA_BY_OPTIONS: Final = ("max_throughput_configured_ops", "max_throughput_best_ops")
 FAILOVER_TAIL: Final = "failover_other_sites_p95_ms"
 SURVIVING_TAIL: Final = "failover_surviving_sites_p95_ms"
 UNDER_WORKLOAD: Final = (SURVIVING_SITES, SURVIVING_TAIL, SURVIVING_WAIT)
@@ -88,7 +88,7 @@ def _scorecard_rows(folder: Path) -> list[dict[str, str]]:
 BY_SITE: Final = Measurements(METRICS_BY_SITE, _site_rows)
 BY_PROTOCOL: Final = Measurements(
     latency_metrics(SCORECARD_LATENCIES)
-    | dict.fromkeys((*MAXIMA, *_BY_OPTIONS), RATE)
+    | dict.fromkeys((*MAXIMA, *MAXIMA_BY_OPTIONS), RATE)
     | dict.fromkeys(DOWNTIMES, TIME)
     | {SURVIVING_TAIL: Metric("ms", "lower", samples="trials")}
     | {"leader_changes": Metric("", "lower")},
