@@ -186,7 +186,7 @@ def test_diff_names_them_without_importing_the_class(tmp_path, kind, entry):
 
 @pytest.mark.slow
 def test_a_rerun_has_the_former_results_under_a_stalled_disk(tmp_path):
-    keys = {"clients": 1, "duration": 2, "warmup": 0.5, "no_sweeps": True, "faults": ["stalling-disk:leader@1+0.5"]}
+    keys = {"clients": 4, "duration": 2, "warmup": 0.5, "no_sweeps": True, "faults": ["stalling-disk:leader@1+0.5"]}
     entry = f"{OURS}:Named+groups"
     former = {"options": {"*": dict.fromkeys(SINCE_6, False)}}
     runs = {
@@ -194,7 +194,8 @@ def test_a_rerun_has_the_former_results_under_a_stalled_disk(tmp_path):
         for name, version, more in (("old", 5, {}), ("stated", 6, former), ("new", 6, {}))
     }
     assert runs["old"].summary.equals(runs["stated"].summary)
-    assert not runs["old"].summary.equals(runs["new"].summary)
+    old_ms, new_ms = (runs[name].summary["mean_ms"].iloc[-1] for name in ("old", "new"))  # of all seeds and sites
+    assert old_ms < new_ms, "a blocked server delays more requests"
     assert set(differences(tmp_path / "old", tmp_path / "new")) == {f"options.ours+groups.{name}" for name in SINCE_6}
 
 

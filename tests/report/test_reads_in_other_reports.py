@@ -56,7 +56,7 @@ def test_diff_shows_the_digits_of_a_local_read(tmp_path):
     load = {"profile": "m5-large", "rate": 100, "duration": 2, "no_sweeps": True}
     folders = [consensus_bench.compare(**SMALL | load, read_by=by, out=tmp_path / by).folder for by in ("local", "log")]
     lines = CliRunner().invoke(diff, [*map(str, folders)]).stdout.splitlines()
-    assert 0 < float(next(line for line in lines if "read_mean_ms (unweighted)" in line).split()[3]) < 0.05
+    assert 0 < float(next(line for line in lines if "read_execute_mean_ms" in line).split()[2]) < 0.05
 
 
 @pytest.mark.xslow

@@ -53,7 +53,7 @@ def test_both_commands_explain_a_tie_that_only_an_outage_causes(tmp_path):
     crash = {"sites": ["Tokyo:3"], "fault": "crash:follower@4+4", "protocols": ["raft", "epaxos"], "jobs": 1}
     compared = consensus_bench.compare(rate=2, no_sweeps=True, out=tmp_path / "compare", **crash)
     [answer] = compared.winners
-    assert answer["kind"] == "not ranked" and "timeout" in answer["text"]
+    assert answer["kind"] == "not ranked" and "timeout" in " ".join(answer["notes"])
     assert "median_ms" not in " ".join(compared.scores.columns)
 
     studied = consensus_bench.study(vary={"rate": [2]}, out=tmp_path / "study", **crash)

@@ -75,12 +75,12 @@ def test_a_write_without_a_conflict_is_drawn_alone(calm):
     assert (panel.rival, re.findall("fast path|slow path|cannot", captions)) == (None, ["fast path"])
 
 
-def with_hot_key(calm, folder, means_ms):
+def with_hot_key(calm, folder, means_ms, tails_ms=TAILS_MS):
     """Copy the folder, and add the scorecard's row for the hot key."""
     shutil.copytree(calm, folder)
     rows = [
         {"protocol": name, "workload": "hot_key", "seed": seed, "sites_mean_ms": mean_ms, "conflict_percent": 50.0}
-        | {"read_percent": 0.0, "count": 2000, "sites_p90_ms": TAILS_MS[name], "sites_p99_ms": TAILS_MS[name]}
+        | {"read_percent": 0.0, "count": 2000, "sites_p90_ms": tails_ms[name], "sites_p99_ms": tails_ms[name]}
         for name, mean_ms in zip(TAILS_MS, means_ms, strict=True)
         for seed in (1, "ALL")
     ]
@@ -110,9 +110,11 @@ def test_the_tail_of_the_hot_key_replaces_the_ordinary_one_if_it_reverses_the_ve
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("means_ms", [(170.0, 110.0), (170.0, 171.0)])
-def test_the_tail_stays_if_the_hot_key_has_the_same_winner_or_none(means_ms, calm, tmp_path):
-    assert view(with_hot_key(calm, tmp_path / "run", means_ms)).scenes == view(calm).scenes
+@pytest.mark.parametrize(
+    ("means_ms", "tails_ms"), [((170.0, 110.0), TAILS_MS | {"epaxos": 280.0}), ((170.0, 171.0), TAILS_MS)]
+)
+def test_the_tail_stays_if_the_hot_key_has_the_same_winner_or_none(means_ms, tails_ms, calm, tmp_path):
+    assert view(with_hot_key(calm, tmp_path / "run", means_ms, tails_ms)).scenes == view(calm).scenes
 
 
 @pytest.mark.slow

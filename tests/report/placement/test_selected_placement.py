@@ -80,7 +80,8 @@ def run_command(tab, monkeypatch, folder):
     _, *arguments = shlex.split(tab.text("#command pre"))
     result = CliRunner().invoke(group, [*arguments, "--jobs", "1"], catch_exceptions=False)
     assert result.exit_code == 0, result.output
-    return result.output, consensus_bench.load(arguments[-1]).manifest["advised"]
+    [written] = folder.glob("results/runs/*-plan")
+    return result.output, consensus_bench.load(written).manifest["advised"]
 
 
 @both_widths
