@@ -22,6 +22,7 @@ import consensus_bench
 from consensus_bench.cli import running
 from consensus_bench.lab import long_work
 from consensus_bench.lab.lab import silent
+from consensus_bench.report.document.headline import headline
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.topics import latency, outage_times, throughput
 from tests.note_outputs import is_in, lost_notes, plain
@@ -223,9 +224,11 @@ def disagreements(name, out, terminal):
     command, source, *_ = COMMANDS[name].split()
     if command in ("plan", "elections"):  # they rank no protocols
         return
-    answers = consensus_bench.load(source if command == "report" else out).winners
+    folder = consensus_bench.load(source if command == "report" else out)
+    answers = folder.winners
     own_workload = [each for each in answers if each["where"].get("workload", "execute") == "execute"]
-    verdicts = [each["text"] for each in answers]
+    sweeps = [topic for topic in folder.other_topics if topic.metric.endswith("sweep")]
+    verdicts = [*(each["text"] for each in answers), *(headline(topic).text for topic in sweeps)]
     sentences = [text for each in own_workload for text in (each["text"], *each["caveats"])]
     rows = [row for each in own_workload for row in each["exceptions"]]
     if command == "study":  # one sentence sums up its combinations

@@ -23,7 +23,7 @@ from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
-from consensus_bench.report.notes import Note, condition, open_question
+from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.topics.downtime import downtime_topic, further_rows
 from consensus_bench.report.topics.fault_details import event_rows, new_leader_rows, site_operation_rows
 from consensus_bench.report.topics.fault_trials import FaultTrials
@@ -111,7 +111,7 @@ def findings(run: FailoverResults) -> list[Block]:
     if len(topics) == 1:
         return topic_blocks(topics[run.faults[0]])
 
-    notes = [note for topic in topics.values() for note in topic_notes(topic)]
+    notes = [note for topic in topics.values() for note in as_notes(topic.notes, "condition")]
     common = [note for note in dict.fromkeys(notes) if notes.count(note) == len(topics) or note.kind == "caveat"]
     blocks: list[Block] = []
     for fault, topic in topics.items():
