@@ -213,6 +213,7 @@ behaviours = st.none() | st.tuples(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.xslow
 @settings(derandomize=True, max_examples=25, deadline=None)
 @given(st.tuples(behaviours, behaviours, behaviours), st.sampled_from(["crash-leader", SLOW_LINK]))
@@ -261,6 +262,7 @@ times_ms = st.sampled_from([500, 1500, 3000])
 sharded_or_hit = st.tuples(times_ms, times_ms, times_ms, st.sampled_from([1, 4]), st.booleans(), st.booleans())
 
 
+@pytest.mark.slow
 @pytest.mark.xslow
 @settings(derandomize=True, max_examples=20, deadline=None)
 @given(st.tuples(sharded_or_hit, sharded_or_hit, sharded_or_hit))
