@@ -1,6 +1,6 @@
 """Generate results/real-code: the response time of two models of real code, for docs/leaderless.md.
 
-These are the runs behind three rows of ``compare --protocols raft-etcd,epaxos-imdea --runs 9``.
+These are the runs behind three rows of ``compare --protocols raft-etcd,epaxos-imdea --clients 10 --runs 9``.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from tools.results.pages import RESULTS, table
 
 FILE: Final = RESULTS / "real-code/latency.csv"
 _SEEDS: Final = 9
+_CLIENTS: Final = 10
 _PROTOCOLS: Final = ("raft-etcd", "epaxos-imdea")
 _WORKLOADS: Final = (GIVEN, HEAVY_LOAD, "hot_key")
 _STEADY: Final = 0.05
@@ -34,7 +35,7 @@ _COLUMNS: Final = ("protocol", "workload", "offered_ops", "conflict_percent", "s
 
 def _runs() -> Iterator[tuple[str, Run]]:
     """Yield each run with its workload. Raft has none on the hot key, because its keys do not matter."""
-    setup = prepare(make_scenario({"protocols": [*_PROTOCOLS], "seeds": _SEEDS}))
+    setup = prepare(make_scenario({"protocols": [*_PROTOCOLS], "clients": _CLIENTS, "seeds": _SEEDS}))
     yield from ((GIVEN, run) for run in plan(setup) if run.purpose == "main")
     for row in alternatives(setup):
         if row.name in _WORKLOADS:
@@ -68,7 +69,11 @@ def real_code_table(runs: pd.DataFrame) -> str:
         cells = runs[runs["protocol"] == protocol].groupby("workload")["sites_mean_ms"].agg(_cell)
         rows.append([f"`{protocol}`", *(cells.get(name, cells[GIVEN]) for name in _WORKLOADS)])
 
-    loads = ("Default load", f"{runs['offered_ops'].max():,.0f} ops/s", f"{runs['conflict_percent'].max():g} % hot key")
+    loads = (
+        f"{_CLIENTS} clients per site",
+        f"{runs['offered_ops'].max():,.0f} ops/s",
+        f"{runs['conflict_percent'].max():g} % hot key",
+    )
     seeds = runs["seed"].nunique()
     caption = f"Two models of real code, by mean response time in ms ({seeds} seeds, `make results NAME=real-code`):"
     return f"{caption}\n\n{table(['', *loads], rows)}"

@@ -48,10 +48,6 @@ COMMANDS: Final = {
         f"compare --protocols raft,epaxos --sites {SITES}",
         "--rate 200 --conflict 2 --read-percent 30 --read-by best",
     ),
-    "uneven-load": (
-        "study --kind throughput --protocols raft,epaxos",
-        "--vary share.Virginia=20,35,60,90 --vary batch_size=1,100 --set batch_ms=20",
-    ),
 }
 """Each command by the name of its stored output, in the lines that its page shows."""
 PAGES: Final = {
@@ -59,7 +55,7 @@ PAGES: Final = {
     "etcd-capacity": {"maximum": "etcd-maximum", "crash": "etcd-crash"},
     "two-data-centres": {"output": "two-data-centres"},
     "raft-or-multi-paxos": {"timers": "split-votes", "stale": "stale-replica"},
-    "leaderless": {"output": "leaderless", "uneven": "uneven-load"},
+    "leaderless": {"output": "leaderless"},
 }
 """For each page in docs/, the command that each of its blocks shows."""
 _INPUTS: Final = ("week.json", "pings.csv", "etcd.toml", "tie_break.py")

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 import textwrap
+from collections.abc import Sequence
 from typing import Any, Final
 
 import pandas as pd
@@ -13,7 +15,6 @@ from tools.results.worked_commands import COMMANDS, FOLDER, PAGES
 _SHOWN: Final = {
     "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop", "silent server"),
     "etcd-maximum": ("THROUGHPUT",),
-    "uneven-load": ("THROUGHPUT",),
     "etcd-crash": ("downtime (median",),
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
     "split-votes": ("downtime (median",),
@@ -22,11 +23,12 @@ _SHOWN: Final = {
 }
 """A phrase of each paragraph of the output that the page shows."""
 _ROWS: Final = {
-    "etcd-crash": ("surviving sites", "longest wait", "latency before"),
-    "split-votes": ("surviving sites", "latency before"),
-    "stale-replica": ("surviving sites",),
+    "etcd-maximum": ("Maximum, ops/s", "sites", "Virginia"),
+    "etcd-crash": ("downtime (median", "surviving sites", "longest wait", "latency before"),
+    "split-votes": ("downtime (median", "surviving sites", "  trials with 2+", "latency before"),
+    "stale-replica": ("downtime (median", "surviving sites"),
 }
-"""If the page shows only some rows of a table: how they begin."""
+"""If the page shows only some rows of a table: how its heading and those rows begin."""
 
 
 def require(holds: bool, claim: str) -> None:
@@ -56,16 +58,20 @@ def excerpt(name: str, output: str) -> str:
         return shown
 
     lines = shown.splitlines()
-    start = next(number for number, line in enumerate(lines) if line.lstrip().startswith("downtime (median"))
-    heading, *rows = textwrap.dedent("\n".join(lines[start:])).splitlines()
-    kept = [row for row in rows if row.startswith(_ROWS[name])]
-    require(len(kept) == len(_ROWS[name]), f"the output of {name} has the rows that its page shows")
-    return "\n".join([heading, *kept])
+    start = next(number for number, line in enumerate(lines) if line.lstrip().startswith(_ROWS[name][0]))
+    table = textwrap.dedent("\n".join(lines[start:]))
+    rows = re.split(r"\n(?! {6})", table)  # the cells of a long label are on the next line
+    has_all = all(any(row.startswith(label) for row in rows) for label in _ROWS[name])
+    require(has_all, f"the output of {name} has the rows that its page shows")
+    return "\n".join(row for row in rows if row.startswith(_ROWS[name]))
+
+
+def command_block(lines: Sequence[str]) -> str:
+    return "    consensus-bench " + " \\\n        ".join(lines)
 
 
 def _command_and_output(name: str) -> str:
-    command = " \\\n        ".join(COMMANDS[name])
-    return f"    consensus-bench {command}\n\n```\n{excerpt(name, stored_output(name))}\n```"
+    return f"{command_block(COMMANDS[name])}\n\n```\n{excerpt(name, stored_output(name))}\n```"
 
 
 def output_blocks(page: str) -> dict[str, str]:

@@ -69,6 +69,7 @@ def _game(tab: Tab) -> bytes:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         try:
             tab.open(f"http://127.0.0.1:{server.server_port}/#{_LEVEL}/{','.join(_MOVES)}", _WIDTH)
+            tab.until('document.querySelector(".replica") !== null')
             return _picture(tab, "h1", ".replica")
         finally:
             server.shutdown()
