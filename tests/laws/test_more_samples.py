@@ -67,7 +67,7 @@ def test_a_slightly_overloaded_disk_is_named_in_a_comparison_and_in_a_study(tmp_
     }
     compared = consensus_bench.compare(**settings, rate=48, no_sweeps=True, out=tmp_path / "compare")
     study = consensus_bench.study(**settings, vary={"rate": [40, 48]}, out=tmp_path / "study")
-    assert [any("a disk" in cause for cause in each["causes"]) for each in study.winners] == [False, True]
+    assert [any("a disk" in note for note in each["notes"]) for each in study.winners] == [False, True]
     assert [note.kind for note in compared.notes if "a disk" in note] == ["condition"]
 
 
