@@ -36,7 +36,7 @@ def _site_names(ctx: click.Context) -> list[str]:
 sites = _completer(_site_names)
 leaders = _completer(lambda ctx: ["best", "none", *_site_names(ctx)])
 protocols = _completer(lambda _: resolve_name("consensus_bench.contract.registry:protocol_names")())
-topologies = _completer(lambda _: resolve_name("consensus_bench.topology:topology_names")())
+topologies = _completer(lambda _: resolve_name("consensus_bench.inputs.latency.loading:topology_names")())
 workloads = _completer(lambda _: resolve_name("consensus_bench.simulation.workload:PRESETS"))
 profiles = _completer(lambda _: resolve_name("consensus_bench.simulation.profiles:profile_names")())
 faults = _completer(lambda _: [f"{kind}:" for kind in resolve_name("consensus_bench.simulation.faults.kinds:KINDS")])

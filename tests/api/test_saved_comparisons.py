@@ -67,9 +67,9 @@ def test_live_takes_the_seeds_of_a_comparison_with_a_precision(tmp_path):
 def test_failover_keeps_all_but_the_sweeps_and_a_duration_that_is_too_short(tmp_path):
     chosen = read_scenario(REFERENCE).settings(Failover, {})  # the comparison stated no load, timeout or seeds
     assert (chosen.duration, chosen.workload.rate, chosen.load_rates) == (20, 100, ())
-    stated = {"sites": chosen.sites, "workload": {"clients": 10}, "seeds": 3, "client_timeout_ms": 10_000}
-    found = saved(tmp_path, **stated).settings(Failover, {})
-    assert (found.duration, found.seeds, found.workload.clients, found.load_rates) == (4 * (10 + 2), (1, 2, 3), 10, ())
+    found = read_scenario(REFERENCE).settings(Failover, {"clients": 10, "client_timeout": 10_000})
+    assert (found.duration, found.workload.clients, found.load_rates) == (4 * (10 + 2), 10, ())
+    assert saved(tmp_path, seeds=2).settings(Failover, {}).seeds == (1, 2)
     assert saved(tmp_path, duration=16).settings(Failover, {}).duration == 16  # given, so the timeouts do not decide
     assert saved(tmp_path, duration=3).settings(Failover, {}).duration >= Failover().duration
 

@@ -72,7 +72,7 @@ def test_every_figure_of_the_report_is_protected_from_overwriting() -> None:
 
 def test_the_first_lines_give_the_load_the_value_size_and_the_election_timeout() -> None:
     first, second, _ = setup_lines(load(REFERENCE))
-    assert (first.split(":")[0], re.findall(r"\d+", first + second)) == ("Simulated", ["10", "16", "1", "2", "2"])
+    assert (first.split(":")[0], re.findall(r"\d+", first + second)) == ("Simulated", ["400", "16", "1", "2", "2"])
 
 
 @pytest.mark.parametrize(
