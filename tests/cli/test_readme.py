@@ -113,7 +113,7 @@ def test_the_readme_has_each_metric_and_four_points_on_trust() -> None:
 
 def test_the_readme_has_the_measured_crashes_of_the_authors_code() -> None:
     validation = (ROOT / "docs/validation.md").read_text(encoding="utf-8")
-    [(silenced, trials)] = re.findall(r"(?m)^\| EPaxos Revisited .*\| 2 % hot.* \| (\d+) of (\d+) \|", validation)
+    [(silenced, trials)] = re.findall(r"(?m)^\| EPaxos Revisited .*\| 2 % hot[^|]* \| (\d+) of (\d+) \|", validation)
     [original] = re.findall(r"(?m)^\| efficient/epaxos .*\| (\d+ of \d+) at 2 % hot", validation)
     [paragraph] = re.findall(r"(?s)\*\*After a crash.*?\n\n", TEXT)
     assert (silenced, re.findall(r"all (\d+) crashes", paragraph)) == ("0", [trials])
