@@ -50,9 +50,14 @@ def test_the_trials_give_the_printed_downtimes(run, column, share, key):
 
 def test_each_trial_has_the_phases_behind_its_downtime(run):
     trials = run.downtimes().set_index(["protocol", "seed"])
+    only_on_hot_key = trials["downtime_ms"].isna()  # the stopping rule added these seeds to that row alone
+    assert trials.loc[only_on_hot_key, "hot_key_ms"].notna().all()
+    trials = trials[~only_on_hot_key]
     stored = pd.read_csv(REFERENCE / "crash_trials.csv")
     metrics = stored["protocol"].map({"epaxos": "failover_surviving_sites_ms"}).fillna("failover_other_sites_ms")
-    stored = stored[stored["metric"] == metrics].set_index(["protocol", "seed"]).loc[trials.index]
+    stored = stored[stored["metric"] == metrics].set_index(["protocol", "seed"])
+    assert len(stored) == len(trials)
+    stored = stored.loc[trials.index]
     for column in ("downtime_ms", "detect_ms", "last_leader_ms", "elect_ms", "election_rounds"):
         np.testing.assert_allclose(trials[column], stored[column])
     assert trials["election_rounds"].max() > 1

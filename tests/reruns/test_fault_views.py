@@ -213,7 +213,7 @@ def test_a_comparison_shows_the_hot_key_of_a_leaderless_protocol_with_the_chosen
     [
         ({"seed": 32}, "1, 2, 3.* --fault crash-leader"),
         ({"fault": "crash-leader", "seed": 1000}, "from 1 to"),
-        ({"fault": "crash-leader", "seed": 32, "protocols": "epaxos"}, "from 1 to 9"),
+        ({"fault": "crash-leader", "seed": 32, "protocols": "epaxos"}, "from 1 to 27"),
         ({"fault": "pause-leader"}, "only of crash-leader"),
         ({"fault": "crash-leader", "site": "Tokyo"}, "only whole"),
     ],
