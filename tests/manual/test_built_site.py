@@ -20,7 +20,7 @@ SCORECARD = """(() => {
   const texts = (selector) => [...document.querySelectorAll(selector)].map((node) => node.textContent);
   const nodes = [...document.querySelectorAll(".scorecard :is(th, td, li, p)")];
   const isCut = (node) => node.getBoundingClientRect().right > innerWidth || node.scrollWidth > node.clientWidth + 1;
-  return { columns: texts(".scores thead th"), conclusions: texts(".scorecard li").length,
+  return { columns: texts(".scores thead th:not(:first-child)"), conclusions: texts(".scorecard p > strong").length,
            cut: nodes.filter(isCut).map((node) => node.textContent) };
 })()"""
 
@@ -65,8 +65,8 @@ def test_the_landing_page_has_a_button_for_each_interactive_page(site, tab):
 def test_the_whole_scorecard_is_visible_on_a_phone(site, tab):
     tab.load(f"{site}/docs/tutorial.html", width=390)
     found = tab.value(SCORECARD)
-    assert found["columns"] == ["", "Multi-Paxos", "Raft", "EPaxos"]
-    assert found["conclusions"] > 0
+    assert found["columns"] == 3 * ["Multi-Paxos", "Raft", "EPaxos", "Best"]
+    assert found["conclusions"] == 3
     assert found["cut"] == []
 
 
