@@ -227,7 +227,8 @@ def disagreements(name, out, terminal):
     folder = consensus_bench.load(source if command == "report" else out)
     answers = folder.winners
     own_workload = [each for each in answers if each["where"].get("workload", "execute") == "execute"]
-    sweeps = [topic for topic in folder.other_topics if topic.metric.endswith("sweep")]
+    other_topics = () if command == "study" else folder.other_topics  # a study loads as a frame
+    sweeps = [topic for topic in other_topics if topic.metric.endswith("sweep")]
     verdicts = [*(each["text"] for each in answers), *(headline(topic).text for topic in sweeps)]
     sentences = [text for each in own_workload for text in (each["text"], *each["caveats"])]
     rows = [row for each in own_workload for row in each["exceptions"]]

@@ -85,8 +85,8 @@ lines = ("crash-leader@1+1", "duplicating-link:all@0+3,rate=0.3", "dropping-link
 for protocol in "docs/examples/swift_raft.py:SwiftRaft", spec("RepliesAndForgets"), spec("ReadsWrites"):
     workload = Workload(clients=2, think_ms=30.0, conflict=30.0, reads=0.3 if "Swift" in protocol else 0.0)
     run = world(protocol, duration_s=4.0, faults=tuple(map(parse_fault, lines)), workload=workload)
-    result, table = run_and_check("run", run, lambda: False)
-    print(sha256(bytes(table) + repr(result.numbers).encode()).hexdigest(), result.checks[-1].verdict)
+    result = run_and_check(run)
+    print(sha256(bytes(result.operations) + repr(result.numbers).encode()).hexdigest(), result.checks[-1].verdict)
 """
 
 PROCESS = """
@@ -219,8 +219,8 @@ def test_the_list_command_has_the_same_output_under_both_engines() -> None:
 
 
 @pytest.mark.slow
-def test_the_clock_user_processes_and_aliases_pass_their_own_tests() -> None:
-    names = ("clock", "simulation_handle", "leader_aliases", "epaxos_aliases")
+def test_the_clock_and_user_processes_pass_their_own_tests() -> None:
+    names = ("clock", "simulation_handle")
     files = [str(next(TESTS.rglob(f"test_{name}.py"))) for name in names]
     assert "passed" in python("-m", "pytest", "-n0", "--tb=short", *files)
 
