@@ -5,6 +5,7 @@
 The descriptions go to FOLDER/pins, and test_combinations.py compares them with tests/golden/commands/NAME.
 """
 
+import os
 import re
 import shlex
 import sys
@@ -275,7 +276,8 @@ def main(name, folder):
     )
     Path(folder, "pins").mkdir()
     for pin, text in zip(PINS, texts, strict=True):
-        Path(folder, "pins", pin).write_text(VOLATILE.sub("", text.replace(str(out), "FOLDER")), encoding="utf-8")
+        portable = text.replace(os.path.relpath(out), "FOLDER").replace(str(out), "FOLDER")
+        Path(folder, "pins", pin).write_text(VOLATILE.sub("", portable), encoding="utf-8")
     sys.exit("\n".join(problems) or 0)
 
 
