@@ -97,8 +97,11 @@ def test_the_wait_for_a_client_timeout_is_no_growing_backlog(end_ms: int, growth
     rows = table(steady(100, 0, 4000) + waiting + resumed)
     window = Window(0, end_ms * MS)
     found = with_downtimes(outage(rows, window, FAULT), rows, TrialEvents(window, FAULT, [FAULT], []))
-    settings = loaded_settings("epaxos", ["crash:p0@4"], duration_s=end_ms / 1000, workload=Workload(rate=50.0))
+    settings = loaded_settings(
+        "epaxos", ["crash:p0@4"], duration_s=end_ms / 1000, client_timeout_ms=3000, workload=Workload(rate=50.0)
+    )
     assert (found.downtime_ms, ending_of(rows, [found], settings, [], FAULT).state) == (3000, expected)
+    assert ending_of(rows, [outage(rows, window, FAULT)], settings, [], FAULT).state == expected  # as with groups
 
 
 def test_the_latency_afterwards_excludes_a_draining_backlog() -> None:
