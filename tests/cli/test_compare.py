@@ -395,7 +395,7 @@ def test_an_interrupted_command_keeps_finished_runs(tmp_path: Path) -> None:
         [sys.executable, "-c", code, "compare", *args],
         stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, start_new_session=True,
     )  # fmt: skip
-    while process.poll() is None and not list(out.glob(".parts/main-*.msgpack")):  # until the first run is finished
+    while process.poll() is None and not list(out.glob(".parts/*.msgpack")):  # until the first run is finished
         with suppress(subprocess.TimeoutExpired):
             process.wait(0.02)
     os.killpg(process.pid, signal.SIGINT)
@@ -405,7 +405,7 @@ def test_an_interrupted_command_keeps_finished_runs(tmp_path: Path) -> None:
     (line,) = stderr.splitlines()  # no traceback from the parent or a worker
     assert line.startswith("interrupted: ")
     assert "of 6 runs" in line and str(out) in line
-    assert list(out.glob(".parts/main-*.msgpack"))
+    assert list(out.glob(".parts/*.msgpack"))
     assert (out / "summary.csv").exists()
 
 
