@@ -123,7 +123,7 @@ def _undecided(topic: Topic) -> tuple[str, list[str]]:
 
 
 def _waits(trials: FaultTrials) -> Iterator[Note]:
-    """Say who waits for a majority, or for the client timeout."""
+    """Say whose clients have no reachable quorum, and whose requests time out."""
     manifest = trials.manifest
     timeout_ms = manifest.scenario.client_timeout_ms
     own = by_protocol(trials.worst, manifest)
