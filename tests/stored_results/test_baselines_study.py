@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 
 from consensus_bench.scenario.scenario import DEFAULT_SITES
-from tools.results import baselines, versions
+from tools.results import baselines
 from tools.results.pages import RESULTS
 
 FOLDER = RESULTS / "baselines"
@@ -18,10 +18,7 @@ def test_the_page_matches_the_csv_file(tmp_path):
     for table in FOLDER.glob("*.csv"):
         shutil.copy(table, tmp_path)
     baselines.render(tmp_path)
-    page = versions.stamped(
-        "results/baselines/baselines.md", (tmp_path / "baselines.md").read_text("utf-8"), versions.read()
-    )
-    assert page == (FOLDER / "baselines.md").read_text("utf-8")
+    assert (tmp_path / "baselines.md").read_text("utf-8") == (FOLDER / "baselines.md").read_text("utf-8")
 
 
 def test_only_protocols_of_equal_fault_tolerance_compete():

@@ -1,4 +1,4 @@
-"""Every result names the version that measured it, and only a whole run raises that version."""
+"""The index names the version that measured each result, and only a whole run raises that version."""
 
 import re
 
@@ -6,13 +6,9 @@ import pytest
 from PIL import Image
 
 from tools.results import speed, versions
-from tools.results.pages import RESULTS, ROOT
+from tools.results.pages import RESULTS
 
 MAKEFILE = (RESULTS / "Makefile").read_text(encoding="utf-8")
-
-
-def named(text):
-    return re.findall(r"\d+\.\d+\.\d+", text)
 
 
 def listed(variable):
@@ -30,18 +26,9 @@ def test_the_index_says_which_change_outdates_each_dated_result():
     assert set(re.findall(r"`(.*?)`", outdated)) == listed("DATED") | {"soak"}
 
 
-def test_every_dated_result_is_named_somewhere_and_every_page_has_a_result():
-    assert listed("DATED") <= {*versions.PAGES, *(name for _, names in versions.BLOCKS.values() for name in names)}
-    pages = {path.relative_to(RESULTS).as_posix() for path in RESULTS.glob("*/**/*.md")}
-    committed = {page for page in pages if not page.startswith("runs/") and "/runs/" not in page}
-    assert committed == {path.removeprefix("results/") for path in versions.stamped_paths() if "results/" in path}
-
-
-@pytest.mark.parametrize("path", versions.stamped_paths())
-def test_a_page_names_the_recorded_version(path):
-    text = (ROOT / path).read_text(encoding="utf-8")
-    assert len(re.findall(r"(?m)^(?:The oldest data|Measured with).* version", text)) == 1
-    assert versions.stamped(path, text, versions.read()) == text
+def test_the_index_shows_the_recorded_versions():
+    rows = re.findall(r"(?m)^\| `([a-z-]+)` \| ([\d.]+) \|", versions.INDEX.read_text(encoding="utf-8"))
+    assert sorted(rows) == sorted(versions.read().items())
 
 
 @pytest.mark.parametrize(("arguments", "after"), [("", "0.9.0"), ("gray", "0.7.0"), ("--render", "0.7.0")])
@@ -51,23 +38,14 @@ def test_only_a_whole_run_raises_the_version(arguments, after):
     assert versions.outdated(record, "0.9.0") == (["mine"] if arguments else [])
 
 
-def test_a_new_version_replaces_the_one_below_the_title():
-    path = "results/speed/speed.md"
-    earlier = versions.stamped(path, "# Title\n\nText\n\n# Other\n", {"speed": "0.7.0"})
-    title, stamp, *rest = versions.stamped(path, earlier, {"speed": "0.8.0"}).split("\n\n")
-    assert (title, named(stamp), rest) == ("# Title", ["0.8.0"], ["Text", "# Other\n"])
+def test_a_new_version_changes_only_the_row_of_its_result():
+    index = "| `break` | 0.7.0 | Of etcd 0.4.1 |\n| `break-even` | 0.7.0 | Text |\n| `break` | `liveness` |\n"
+    assert versions.with_versions(index, {"break": "0.10.0"}) == index.replace("0.7.0", "0.10.0", 1)
 
 
-def test_a_page_of_several_results_names_the_oldest_version():
-    record = {"reproduce": "0.13.0", "etcd-load": "0.10.0", "hashicorp": "0.9.0", "live": "1.0.0", "speed": "0.1.0"}
-    text = versions.stamped("results/reproduce/pooled.md", "# Title\n\n<!-- end accuracy -->\n", record)
-    assert named(text) == ["0.9.0"]
-
-
-def test_soaking_one_protocol_changes_only_the_version_of_its_page():
-    record = versions.after_generating(dict.fromkeys(versions.read(), "0.7.0"), "soak-raft", "", "0.9.0")
-    assert named(versions.stamped("results/soak/raft/summary.md", "# Title\n", record)) == ["0.9.0"]
-    assert named(versions.stamped("results/soak/epaxos/summary.md", "# Title\n", record)) == ["0.7.0"]
+def test_a_result_without_a_row_in_the_index_is_refused():
+    with pytest.raises(ValueError, match="one row for speed"):
+        versions.with_versions("| `break` | 0.7.0 | Text |\n", {"speed": "0.8.0"})
 
 
 def test_compression_would_rewrite_no_committed_figure():

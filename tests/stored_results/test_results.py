@@ -38,7 +38,6 @@ from tools.results import (
     sustained,
     track_record,
     validation,
-    versions,
 )
 from tools.results.compress import compress
 from tools.results.pages import RESULTS, ROOT, replace_block
@@ -119,8 +118,7 @@ def test_compressed_files_pass_the_output_guard(tmp_path: Path) -> None:
 )
 def test_pages_match_their_csv_files(render, page, tmp_path):
     render(shutil.copytree((RESULTS / page).parent, (tmp_path / page).parent))
-    rendered = versions.stamped(f"results/{page}", (tmp_path / page).read_text(encoding="utf-8"), versions.read())
-    assert rendered == (RESULTS / page).read_text(encoding="utf-8")
+    assert (tmp_path / page).read_text(encoding="utf-8") == (RESULTS / page).read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize(

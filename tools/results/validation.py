@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.reproduce.report import Reproduction
-from tools.results import versions
 from tools.results.accuracy import table_by_protocol
 from tools.results.compress import overwrite
 from tools.results.pages import RESULTS, ROOT, replace_block, table
@@ -34,8 +33,7 @@ def render(page: Path) -> None:
 
 def write_pooled(root: Path) -> None:
     """Write the whole page of pooled errors, because regenerating ``reproduce`` empties its folder."""
-    text = versions.stamped(POOLED, _POOLED_PAGE.format(table=table_by_protocol()), versions.read())
-    overwrite(root / POOLED, text.encode())
+    overwrite(root / POOLED, _POOLED_PAGE.format(table=table_by_protocol()).encode())
 
 
 if __name__ == "__main__":
