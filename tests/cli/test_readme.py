@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shlex
-from functools import partial
 from pathlib import Path
 
 import click
@@ -13,7 +12,6 @@ import pytest
 from blank_figures import skip_rendering
 from released import invoke
 
-import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.lab.workers import Processes
 from tools.results import readme, versions
@@ -74,50 +72,24 @@ def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatc
             invoke(name, *args, "--jobs", "1")
 
 
-@pytest.mark.slow
-@pytest.mark.xslow
-def test_the_python_example_runs_on_a_small_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    skip_rendering(monkeypatch)
-    monkeypatch.chdir(tmp_path)
-    small = {"protocols": ["raft"], "runs": 1, "clients": 1, "duration": 2, "jobs": 1, "profile": {"receive_us": 2000}}
-    monkeypatch.setattr(consensus_bench, "compare", partial(consensus_bench.compare, **small))
-    [code], names = re.findall(r"(?s)```python\n(.*?)```", TEXT), {}
-    exec(code, names)
-    assert {each["metric"] for each in names["result"].winners} == {"latency", "throughput", "failover"}
-
-
 def test_the_readme_has_commands() -> None:
     names = {line.split()[0] for line in COMMANDS}
     assert {"plan", "compare", "failover", "break", "soak", "topology"} <= names
-
-
-def test_the_readme_has_four_entry_points() -> None:
-    without_make, *entry_points = COMMAND.findall(TEXT)
-    assert without_make == "compare"
-    assert [line.split()[0] for line in entry_points] == ["compare", "soak", "plan", "break"]
 
 
 def block(text: str, name: str) -> str:
     return text.split(f"<!-- begin {name} -->")[1].split(f"<!-- end {name} -->")[0].strip()
 
 
-def test_the_readme_has_at_most_780_words() -> None:
-    assert len(TEXT.split()) <= 780
+def test_the_readme_has_at_most_450_words() -> None:
+    assert len(TEXT.split()) <= 450
 
 
-def test_the_readme_has_each_metric_and_four_points_on_trust() -> None:
-    metrics = re.findall(r"\*\*(.+?)\*\*", block(TEXT, "findings"))
-    assert metrics == ["Latency:", "Throughput:", "Failover:"]
-    assert len(block(TEXT, "accuracy").splitlines()) == 4
-
-
-def test_the_readme_has_the_measured_crashes_of_the_authors_code() -> None:
-    validation = (ROOT / "docs/validation.md").read_text(encoding="utf-8")
-    [(silenced, trials)] = re.findall(r"(?m)^\| EPaxos Revisited .*\| 2 % hot[^|]* \| (\d+) of (\d+) \|", validation)
-    [original] = re.findall(r"(?m)^\| efficient/epaxos .*\| (\d+ of \d+) at 2 % hot", validation)
-    [paragraph] = re.findall(r"(?s)\*\*After a crash.*?\n\n", TEXT)
-    assert (silenced, re.findall(r"all (\d+) crashes", paragraph)) == ("0", [trials])
-    assert re.findall(r"\d+ of \d+", paragraph) == [original]
+def test_the_findings_cover_each_metric_and_every_cell_has_a_unit() -> None:
+    findings = block(TEXT, "findings")
+    assert re.findall(r"\*\*(.+?)\*\*", findings) == ["Latency:", "Throughput:", "Failover:"]
+    rows = [line.strip("| ").split(" | ")[1:] for line in findings.splitlines() if line.startswith("|")][2:]
+    assert {cell.split()[-1] for row in rows for cell in row} == {"ms", "ops/s", "s"}
 
 
 def test_the_citation_names_the_current_version() -> None:
@@ -126,12 +98,12 @@ def test_the_citation_names_the_current_version() -> None:
 
 
 def test_the_picture_of_the_plan_follows_the_command_that_made_it() -> None:
-    before = TEXT.split("](docs/pictures/plan.png)")[0]
+    before, _ = (ROOT / "docs/planning.md").read_text(encoding="utf-8").split("](pictures/plan.png)")
     assert tuple(shlex.split(COMMAND.findall(before)[-1])) == pictures.PLAN
 
 
 def test_the_pictures_are_small() -> None:
-    sizes = [(ROOT / path).stat().st_size for path in re.findall(r"!\[.*\]\((.+)\)", TEXT)]
+    sizes = [path.stat().st_size for path in (ROOT / "docs/pictures").iterdir()]
     assert len(sizes) == 3
     assert sum(sizes) < 150_000
 

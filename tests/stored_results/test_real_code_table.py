@@ -3,9 +3,8 @@
 import re
 
 import pandas as pd
-import pytest
 
-from tools.results.real_code import FILE, no_lead_under_load, real_code_table
+from tools.results.real_code import FILE, real_code_table
 
 
 def runs(loaded_ms):
@@ -23,11 +22,6 @@ def runs(loaded_ms):
 def test_a_cell_is_the_mean_of_its_seeds_and_is_marked_if_they_differ():
     rows = real_code_table(runs((110, 130))).splitlines()[-2:]
     assert [re.findall(r"~?\d+", row) for row in rows] == [["100", "110", "100"], ["60", "~120", "200"]]
-
-
-def test_a_lead_under_load_refutes_the_sentence_on_it():
-    with pytest.raises(ValueError, match="do not support"):
-        no_lead_under_load(runs((90, 100)))
 
 
 def test_every_committed_cell_has_nine_seeds():

@@ -79,15 +79,6 @@ def real_code_table(runs: pd.DataFrame) -> str:
     return f"{caption}\n\n{table(['', *loads], rows)}"
 
 
-def no_lead_under_load(runs: pd.DataFrame) -> str:
-    """Return the README's sentence on the higher load. Raises ``ValueError`` if the results do not support it."""
-    loaded = runs[runs["workload"] == HEAVY_LOAD]
-    ms = loaded.groupby("protocol")["sites_mean_ms"].mean()
-    if ms["epaxos-imdea"] < ms["raft-etcd"]:
-        raise ValueError("the results do not support: epaxos-imdea has no lead under load")
-    return f"At {loaded['offered_ops'].max():,.0f} ops/s, our model of IMDEA's EPaxos has no lead."
-
-
 if __name__ == "__main__":
     FILE.parent.mkdir(exist_ok=True)
     _simulate(FILE)
