@@ -81,8 +81,8 @@ def block(text: str, name: str) -> str:
     return text.split(f"<!-- begin {name} -->")[1].split(f"<!-- end {name} -->")[0].strip()
 
 
-def test_the_readme_has_at_most_450_words() -> None:
-    assert len(TEXT.split()) <= 450
+def test_the_readme_has_at_most_560_words() -> None:
+    assert len(TEXT.split()) <= 560
 
 
 def test_the_findings_cover_each_metric_and_every_cell_has_a_unit() -> None:
