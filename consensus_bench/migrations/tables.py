@@ -12,6 +12,8 @@ from consensus_bench.migrations.nested import setting_tables
 if TYPE_CHECKING:
     from pandas import DataFrame, Series
 
+STORED: Final = "stored_"
+"""The prefix of a column that keeps the numbers which a conversion replaced. It is no measure."""
 _AT_OTHER_SITES: Final = {"downtime_ms": "other_sites_ms", "longest_wait_ms": "other_sites_wait_ms"}
 _WEIGHTED: Final = re.compile(r"(read_|write_)?sites_(mean|p\d+)_ms")
 _LINK_FAULTS: Final = (
@@ -37,7 +39,7 @@ def with_stored_values(converted: DataFrame, stored: DataFrame) -> DataFrame:
     """Add each ``stored`` column of which the conversion replaced a number, as ``stored_mean_ms``, for example."""
     numbers = stored.select_dtypes("number")
     replaced = [name for name in numbers if numbers[name].ne(converted[name])[numbers[name].notna()].any()]
-    return converted.assign(**{f"stored_{name}": stored[name] for name in replaced})
+    return converted.assign(**{STORED + name: stored[name] for name in replaced})
 
 
 def with_weighted_latencies(rows: DataFrame, shares: Mapping[str, float]) -> DataFrame:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
+from operator import eq
 from typing import Any, Final, TypeAlias, TypeVar
 
 from consensus_bench.report.frames import Frame
@@ -75,10 +76,24 @@ def evenly(items: Sequence[_T], most: int) -> list[_T]:
     return [items[number] for number in sorted({n * (len(items) - 1) // (most - 1) for n in range(most)})]
 
 
-def abridged(points: Collection[Point], axis: int, most: int) -> list[Point]:
-    """Return all ``points`` or, if there are more than ``most``, evenly spaced ones along the setting ``axis``."""
+def abridged(points: Collection[Point], axis: int, most: int, cited: Iterable[Collection[Point]] = ()) -> list[Point]:
+    """Return all ``points`` or, if there are more than ``most``, evenly spaced ones along the setting ``axis``.
+
+    One of each ``cited`` group is always among them.
+    """
     if len(points) <= most:
         return [*points]
     lines = [*lines_along(points, axis).values()]
-    lines = evenly(lines, max(1, most // max(map(len, lines))))
-    return [point for line in lines for point in evenly(line, most)]
+    spaced = [point for line in evenly(lines, max(1, most // max(map(len, lines)))) for point in evenly(line, most)]
+
+    def likeness(point: Point) -> tuple[bool, int]:
+        return point in spaced, sum(map(eq, point, spaced[0]))
+
+    chosen: set[Point] = set()
+    for group in sorted(cited, key=len):
+        if chosen.isdisjoint(group):
+            chosen.add(max(group, key=likeness))
+    others = [point for point in spaced if point not in chosen]
+    if others and len(chosen) < most:
+        chosen.update(evenly(others, most - len(chosen)))
+    return [point for line in lines for point in line if point in chosen]

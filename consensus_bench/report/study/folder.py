@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
@@ -28,7 +28,7 @@ from consensus_bench.report.study.charts import StudyCharts, draw_along
 from consensus_bench.report.study.combinations import Trials
 from consensus_bench.report.study.curves import value_text
 from consensus_bench.report.study.extents import value_words
-from consensus_bench.report.study.headline import study_headline
+from consensus_bench.report.study.headline import study_headline, tally
 from consensus_bench.report.study.notes import study_notes, verdict_notes
 from consensus_bench.report.study.rows import StudyRows
 from consensus_bench.report.study.setup import setup_lines
@@ -57,18 +57,18 @@ class StudyReport(StudyRows, WithThroughputs, WithDowntimes):
         return setup_lines(self)
 
     def findings(self) -> list[Block]:
-        """A single combination gets the whole table of its command."""
-        if len(self.points) <= 1:
-            single = (each.topic for each in self.combinations.values())
-            return [block for topic in single for block in (headline(topic), topic_table(topic))]
-
-        shown = abridged(self.points, self.grid.axis, MAX_ON_SCREEN)
-        table = self.brief_table(shown)
-        if len(shown) < len(self.points):
-            part = f"at {len(shown)} of {len(self.points):,} combinations (--details has all)"
-            table = replace(table, caption=f"{table.caption}, {part}")
+        """A single combination gets the whole table of its command. Many get the rows that the headline cites."""
         topics = {point: each.topic for point, each in self.combinations.items()}
-        return [study_headline(topics, self.grid, shown), table]
+        if len(topics) <= 1:
+            return [block for topic in topics.values() for block in (headline(topic), topic_table(topic))]
+        cited: list[Collection[Point]] = []
+        said = study_headline(topics, self.grid._replace(cite=cited.append))
+        shown = abridged(self.points, self.grid.axis, MAX_ON_SCREEN, cited)
+        table = self.brief_table(shown)
+        if len(shown) < len(topics):
+            caption = f"{table.caption}, at {len(shown)} of {len(topics):,} combinations (--details has all)"
+            table = replace(table, caption=caption, footnote=f"{tally(topics)} {table.footnote}".strip())
+        return [said, table]
 
     def brief_table(self, points: Iterable[Point]) -> Table:
         """Tabulate the verdicts at ``points``, with the values on which they rest."""

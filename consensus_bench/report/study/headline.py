@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+import math
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from consensus_bench.report.document.blocks import Headline
 from consensus_bench.report.document.headline import NO_WINNER, spoken
-from consensus_bench.report.document.table import is_ranked
+from consensus_bench.report.document.table import is_ranked, outcome
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.ranking import verdict
@@ -18,13 +20,13 @@ from consensus_bench.report.study.extents import Grid
 _WINS: Final = ("wins", "win")
 
 
-def study_headline(topics: Mapping[Point, Topic], grid: Grid, shown: Sequence[Point]) -> Headline:
-    """Sum up the verdicts on all ``topics``. Without rivals, quote the first and the last of those ``shown``."""
+def study_headline(topics: Mapping[Point, Topic], grid: Grid) -> Headline:
+    """Sum up the verdicts on all ``topics``. Without rivals, give the range of their first measure."""
     first = next(iter(topics.values()))
-    if not any(is_ranked(row) for topic in topics.values() for row in topic.deciding_rows):
-        return Headline(first.metric, _ends({at: topics[at].rows[0] for at in (shown[0], shown[-1])}, grid))
+    if not _has_rivals(topics):
+        return Headline(first.metric, " ".join(_ranges(topics, grid)))
 
-    claims = {point: claim_of(each.deciding_rows, verdict(each.deciding_rows)) for point, each in topics.items()}
+    claims = _claims(topics)
     opening, *rest = (*_wins(claims, grid, first.praise), *_without_winner(claims, grid))
     phrases = {topic.deciding_rows[0].phrase for topic in topics.values()}
     if len(phrases) == 1 and all(phrases):
@@ -34,15 +36,45 @@ def study_headline(topics: Mapping[Point, Topic], grid: Grid, shown: Sequence[Po
     return Headline(first.metric, f"{opening}.", tuple(f"{_capitalized(clause)}." for clause in rest))
 
 
-def _ends(rows: Mapping[Point, Row], grid: Grid) -> str:
-    """Quote the first measure of each row, which has a single protocol."""
-    clauses: dict[str, list[str]] = {}
-    for point, row in rows.items():
-        measure = row.measures[0]
+def tally(topics: Mapping[Point, Topic]) -> str:
+    """Count the verdicts, for a table that shows only some of them."""
+    if not _has_rivals(topics):
+        return ""
+    best = Counter(outcome(verdict(each.deciding_rows), each.protocols) for each in topics.values())
+    measures = Counter(claim.by for claim in _claims(topics).values() if claim.by)
+    counts = "; ".join(f"{name} {count:,}" for name, count in best.items())
+    wins = (f"Wins by the {noun}: {count:,}." for noun, count in measures.items())
+    return " ".join([f"Best, in all {len(topics):,} combinations: {counts}.", *wins])
+
+
+def _has_rivals(topics: Mapping[Point, Topic]) -> bool:
+    return any(is_ranked(row) for topic in topics.values() for row in topic.deciding_rows)
+
+
+def _claims(topics: Mapping[Point, Topic]) -> dict[Point, Claim]:
+    return {point: claim_of(each.deciding_rows, verdict(each.deciding_rows)) for point, each in topics.items()}
+
+
+def _ranges(topics: Mapping[Point, Topic], grid: Grid) -> Iterator[str]:
+    """Quote the lowest and the highest value of each protocol."""
+    alike: dict[tuple[str, str], dict[Point, Row]] = {}
+    for point, topic in topics.items():
+        row = topic.rows[0]
         for name in row.cells:
-            subject = f"Under {display_name(name)}, the {measure.noun or measure.name} {row.phrase}".rstrip()
-            clauses.setdefault(subject, []).append(spoken(row, name) + grid.where([point]))
-    return " ".join(f"{subject} is {', and '.join(values)}." for subject, values in clauses.items())
+            subject = f"{row.measures[0].noun or row.measures[0].name} {row.phrase}".rstrip()
+            alike.setdefault((name, subject), {})[point] = row
+
+    for (name, subject), rows in alike.items():
+        values = {point: row.cells[name][0].value for point, row in rows.items()}
+        known = sorted((point for point in rows if not math.isnan(values[point])), key=values.__getitem__) or [*rows]
+        ends = {spoken(rows[point], name): point for point in (known[0], known[-1])}
+        for point in ends.values():
+            grid.cite([point])
+        if len(ends) == 1:
+            extent = f"is {next(iter(ends))}{grid.where(known if len(known) == len(topics) else known[-1:])}"
+        else:
+            extent = "ranges from " + " to ".join(text + grid.where([point]) for text, point in ends.items())
+        yield f"Under {display_name(name)}, the {subject} {extent}."
 
 
 def _wins(claims: Mapping[Point, Claim], grid: Grid, praise: tuple[str, str]) -> Iterator[str]:

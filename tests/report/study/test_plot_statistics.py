@@ -149,6 +149,8 @@ def test_a_stored_column_keeps_its_definition_and_that_of_scores_has_a_prefix(tm
         ("median", ["commit_p50_ms", "execute_p50_ms", "read_p50_ms", "write_p50_ms"]),
         ("exeute_p50_ms", ["execute_p50_ms"]),
         ("execute_p95_ms", []),
+        ("stored_mean_ms", []),
+        ("stored", []),
         ("max_throughput_ops", []),
     ],
 )
