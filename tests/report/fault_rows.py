@@ -58,4 +58,4 @@ def details(row):
 
 def doubts(topic):
     """The doubt on each protocol's first deciding value, if it has one."""
-    return {name: cell[0].doubt for name, cell in topic.deciding_rows[0].cells.items() if cell[0].doubt}
+    return {name: cell[0].doubts[0] for name, cell in topic.deciding_rows[0].cells.items() if cell[0].doubts}

@@ -43,7 +43,7 @@ def crash_tables(setup: Setup, finished: Finished) -> Tables:
 
         rows += _crash_rows(run, impact)
         end_ns = round((impact.duration_s or run.settings.duration_s) * NS_PER_S)
-        counts = _responses_per_bin(timed_operations(setup, result.operations), impact.fault_ns, end_ns)
+        counts = _responses_per_bin(timed_operations(run, result.operations), impact.fault_ns, end_ns)
         timelines.setdefault(run.protocol, []).append(counts)
 
     return {"crash.csv": Csv(CRASH, rows), "crash_timeline.csv": Csv(CRASH_TIMELINE, _timeline_rows(timelines))}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from itertools import permutations
 from typing import Final
 
 from consensus_bench.inputs.notices import Doubt
@@ -37,16 +38,19 @@ def injected_faults(log: Iterable[Injected], settings: Settings) -> list[str]:
     return sorted({each.line if each.line in listed else each.kind for each in injected})
 
 
-def missed(injected: Mapping[str, Collection[str]], *, are_listed: bool = True) -> set[str]:
-    """Return the protocols that lack a fault of another. ``injected`` has the faults of one seed, by protocol.
+def missed(*seeds: Mapping[str, Collection[str]], are_listed: bool = True) -> dict[str, set[str]]:
+    """Return, for each protocol that lacks a fault, the rivals that got it. Each seed has its faults by protocol.
 
     A leadership transfer by a user's process does not count: a protocol without a leader needs none. Such a fault
     appears as its bare kind, unless all faults ``are_listed`` in the scenario.
     """
-    anywhere = set[str]().union(*injected.values())
-    if not are_listed:
-        anywhere.discard("hand-over")
-    return {protocol for protocol, own in injected.items() if anywhere.difference(own)}
+    ignored = () if are_listed else ("hand-over",)
+    found: dict[str, set[str]] = {}
+    for injected in seeds:
+        for protocol, rival in permutations(injected, 2):
+            if {*injected[rival]}.difference(injected[protocol], ignored):
+                found.setdefault(protocol, set()).add(rival)
+    return found
 
 
 def faults_before_load(settings: Settings) -> list[str]:

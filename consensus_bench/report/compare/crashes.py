@@ -79,9 +79,9 @@ def silenced_by_workload(run: ComparisonFolder) -> dict[str, list[float]]:
     return silenced
 
 
-def times_only_writes(run: ComparisonFolder) -> bool:
-    """Whether the crash trials left out the workload's reads, because local ones need no quorum."""
-    return bool(with_local_reads(run.recorded, run.protocols)) and run.recorded.workload.keys != "trace"
+def timed_by_writes(run: ComparisonFolder) -> list[str]:
+    """Return the protocols whose crash trials left out the workload's reads, because local ones need no quorum."""
+    return with_local_reads(run.recorded, run.protocols) if run.recorded.workload.keys != "trace" else []
 
 
 def recovery_notes(run: ComparisonFolder) -> list[str]:

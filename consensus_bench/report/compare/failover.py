@@ -39,8 +39,8 @@ from consensus_bench.report.compare.crashes import (
     shows_crashed_site,
     silenced_by_workload,
     surviving_column,
+    timed_by_writes,
     times_of,
-    times_only_writes,
     waiting_column,
 )
 from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
@@ -56,7 +56,14 @@ from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.notes import as_notes, condition
 from consensus_bench.report.samples import MILESTONES, with_milestones
-from consensus_bench.report.topics.downtime_notes import family_notes, medians_of, setting_notes, with_open_question
+from consensus_bench.report.topics.downtime_notes import (
+    family_notes,
+    medians_of,
+    setting_notes,
+    timed,
+    with_open_question,
+    write_notes,
+)
 from consensus_bench.report.topics.fault_details import mean_of_trials
 from consensus_bench.report.topics.fault_trials import by_protocol
 from consensus_bench.report.topics.outage_times import (
@@ -130,8 +137,7 @@ def _time(run: ComparisonFolder) -> str:
 
 
 def _heading(run: ComparisonFolder) -> str:
-    measure = "longest wait" if has_several_groups(run.recorded) else "downtime"
-    return f"{measure} of writes" if times_only_writes(run) else measure
+    return timed(_time(run), timed_by_writes(run), run.recorded)
 
 
 def _trials(run: ComparisonFolder, column: str) -> Frame:
@@ -191,6 +197,7 @@ def _notes(run: ComparisonFolder, topic: Topic) -> Iterator[str]:
     manifest = run.recorded
     medians = medians_of(topic.rows[0])
     yield from family_notes(manifest)
+    yield from write_notes(timed_by_writes(run), manifest)
     yield from setting_notes(manifest, medians)
     if shows_crashed_site(run) and manifest.crash:
         if has_surviving_sites(run):

@@ -140,8 +140,8 @@ def doubts(rows: Iterable[Row]) -> dict[str, list[str]]:
     found: dict[str, dict[str, None]] = {}
     for row in rows:
         for name, estimates in row.cells.items():
-            for each in filter(lambda estimate: estimate.doubt, estimates):
-                found.setdefault(each.doubt, {})[name] = None
+            for why in (why for each in estimates for why in each.doubts):
+                found.setdefault(why, {})[name] = None
     return {doubt: [*names] for doubt, names in found.items()}
 
 
@@ -170,7 +170,7 @@ def unsaid_doubts(topic: Topic) -> list[str]:
 
 
 def _has_other_doubt(row: Row, protocol: str, said: Mapping[str, Sequence[str]]) -> bool:
-    return any(each.doubt and protocol not in said.get(each.doubt, ()) for each in row.cells.get(protocol, ()))
+    return any(protocol not in said.get(why, ()) for each in row.cells.get(protocol, ()) for why in each.doubts)
 
 
 def leads(row: Row, found: Verdict) -> Iterator[tuple[str, int]]:

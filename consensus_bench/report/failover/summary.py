@@ -41,13 +41,12 @@ def fault_trials(run: FailoverResults, fault: str) -> FaultTrials:
     unaffected = {*log.loc[log["kind"] == tested.kind, "protocol"]} - {*trials["protocol"]} - violated
 
     kinds = injected_rows(log).groupby("protocol")["kind"].agg(set)
-    spared = missed({name: kinds.get(name, ()) for name in run.protocols if name not in violated})
     return FaultTrials(
         trials,
         run.recorded,
         tested,
         unaffected=[name for name in run.protocols if name in unaffected],
-        missed=[name for name in run.protocols if name in spared],
+        missed=missed({name: kinds.get(name, ()) for name in run.protocols if name not in violated}),
     )
 
 

@@ -66,7 +66,7 @@ def _keys(measures: Sequence[Measure]) -> list[str]:
 
 
 def _marked(row: Row, protocol: str, usual: Sequence[Measure]) -> str:
-    return cell(row, protocol, usual) + DOUBT_MARK * any(each.doubt for each in row.cells.get(protocol, ()))
+    return cell(row, protocol, usual) + DOUBT_MARK * any(each.doubts for each in row.cells.get(protocol, ()))
 
 
 def _caption(topics: Mapping[Labels, Topic]) -> str:

@@ -83,8 +83,9 @@ def _availability(runs: LatencyRuns, protocol: str, site: str) -> Estimate:
     found = Estimate(share, min(share, max(low, 0.0)), max(share, min(high, 1.0)), by_seed)
 
     for doubt in fairness_doubts(runs, protocol):  # what could raise a latency could lower the availability
-        ends = {"low": 0.0 if doubt.high == math.inf else math.inf, "high": 1.0 if doubt.low == 0 else -math.inf}
-        found = found.doubted(doubt.why, **ends)
+        least = 0.0 if doubt.high == math.inf else math.inf
+        most = 1.0 if doubt.low == 0 else -math.inf
+        found = found.doubted(doubt.why, least, most, doubt.rivals)
     if runs.value(protocol, "p50_ms", site) == math.inf:
         found = found.doubted("latency grows with the run", low=0.0)
     return found

@@ -48,6 +48,7 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
         yield from family_notes(manifest)
     if with_local_reads(manifest, manifest.protocols) and manifest.workload.reads == 1:
         yield "Local reads need no quorum, and the workload has no writes."
+    yield from write_notes(trials.timed_by_writes, manifest)
     yield from setting_notes(manifest, {name: ms for name, ms in medians.items() if stalls_ms.get(name) == 0})
     yield from _waits(trials)
     if trials.whole["end_state"].eq("unsettled").any():
@@ -77,6 +78,18 @@ def family_notes(manifest: Manifest) -> Iterator[str]:
     if 0 < len(names) < len(manifest.protocols):
         verbs = "has no leader, so it needs" if len(names) == 1 else "have no leader, so they need"
         yield f"{_names(names)} {verbs} no election."
+
+
+def timed(column: str, by_writes: Collection[str], manifest: Manifest) -> str:
+    """Name the time in ``column``, given the protocols under which only writes count."""
+    measure = column.removesuffix("_ms").replace("_", " ")
+    return f"{measure} of writes" if len(by_writes) == len(manifest.protocols) else measure
+
+
+def write_notes(by_writes: Sequence[str], manifest: Manifest) -> Iterator[Note]:
+    """Name the protocols under which only writes count, unless the heading does."""
+    if 0 < len(by_writes) < len(manifest.protocols):
+        yield condition(f"Under {_names(by_writes)}, only writes end an outage, because reads are local.")
 
 
 def setting_notes(manifest: Manifest, medians_ms: dict[str, float]) -> Iterator[str]:
@@ -156,8 +169,9 @@ def overloaded(trials: FaultTrials) -> list[str]:
 
 def unranked_warnings(trials: FaultTrials, where: str = "") -> list[str]:
     """Name the protocols whose trials say nothing about the fault. ``where`` is a phrase such as " with crash"."""
-    saturated = [name for name in overloaded(trials) if name not in trials.missed]
-    return [*not_ranked(saturated, SATURATES, where), *not_ranked([*trials.missed], MISSED, where)]
+    missed = [name for name in trials.manifest.protocols if name in trials.missed]
+    saturated = [name for name in overloaded(trials) if name not in missed]
+    return [*not_ranked(saturated, SATURATES, where), *not_ranked(missed, MISSED, where)]
 
 
 def recorded_causes(trials: FaultTrials) -> dict[str, str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from itertools import combinations
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,6 +17,7 @@ from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topi
 from consensus_bench.report.topics.availability import availability_row, is_degraded
 from consensus_bench.report.topics.latency_doubts import TOO_SHORT, latency_doubts, widened
 from consensus_bench.report.topics.latency_runs import LatencyRuns
+from consensus_bench.report.topics.pairs import pairs_of
 
 OWN: Final = "execute"
 """The condition of the scenario's own workload. As in ``scores``, it has the files' name for the response time."""
@@ -49,7 +49,7 @@ def latency_topic(runs: LatencyRuns) -> Topic:
     if any(share.value < FULL_AVAILABILITY for (share,) in availability.cells.values()):
         deciding.append(len(rows))
         available = [name for name, (share,) in availability.cells.items() if not share.value < FULL_AVAILABILITY]
-        availability = replace(availability, skips=frozenset(map(frozenset, combinations(available, 2))))
+        availability = replace(availability, skips=pairs_of(available))
     if deciding[1:] or is_degraded(runs) or any(runs.most(name, "leader_changes") > 0 for name in runs.protocols):
         rows.append(availability)
         by_site += [availability_row(runs, site) for site in runs.sites]

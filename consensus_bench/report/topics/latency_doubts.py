@@ -4,24 +4,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Iterator
-from typing import Final, NamedTuple
+from typing import Final
 
 from consensus_bench.measure.metrics.by_kind import prefixed
 from consensus_bench.report.common.outcomes.verdicts import sets_own_load
-from consensus_bench.report.model import ALL_SITES, Estimate
-from consensus_bench.report.topics.latency_runs import LatencyRuns
+from consensus_bench.report.model import ALL_SITES, Doubt, Estimate
+from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
 
 LEAST_OPERATIONS: Final = 100
 """Fewer operations can all be quick by chance."""
-
-
-class Doubt(NamedTuple):
-    """A reason, and the values down and up to which it makes a latency plausible."""
-
-    why: str
-    low: float = math.inf
-    high: float = -math.inf
-
 
 MISSED: Final = Doubt("a fault did not strike", high=math.inf)
 RESPONDS_EARLY: Final = Doubt("responses come before a quorum has the write", high=math.inf)
@@ -36,8 +27,8 @@ _TIMED_OUT: Final = "some requests wait for the client timeout"
 
 def widened(estimate: Estimate, doubts: Iterable[Doubt]) -> Estimate:
     """Apply ``doubts`` to a latency that was measured."""
-    for why, low, high in () if math.isnan(estimate.value) else doubts:
-        estimate = estimate.doubted(why, low=low, high=high)
+    for doubt in () if math.isnan(estimate.value) else doubts:
+        estimate = estimate.doubted(*doubt)
     return estimate
 
 
@@ -62,17 +53,18 @@ def fairness_doubts(runs: LatencyRuns, protocol: str, kind: str = "") -> Iterato
     """Yield the ways in which ``protocol`` had another task than its rivals. They concern availability too."""
     if protocol in runs.too_fast:
         yield RESPONDS_EARLY
-    if protocol in runs.stale and len(runs.stale) < len(runs.protocols) and kind != "write":
-        yield STALE_READS
+    if protocol in runs.stale and kind != "write":
+        yield STALE_READS._replace(rivals={*runs.protocols} - {*runs.stale})
     if protocol in runs.spared:
-        yield MISSED
+        yield MISSED._replace(rivals=runs.spared[protocol])
     if overloads_itself(runs, protocol):
         yield OWN_OVERLOAD
 
 
 def overloads_itself(runs: LatencyRuns, protocol: str) -> bool:
     """Whether it cannot keep up with its closed loop, whose fast sites may then send more than a rival's do."""
-    if not sets_own_load(runs.manifest) or runs.most(protocol, "leader_changes") > 0 or protocol in runs.too_short:
+    is_disturbed = runs.most(protocol, "leader_changes") > 0 or is_drawn(runs.manifest, protocol)
+    if is_disturbed or not sets_own_load(runs.manifest) or protocol in runs.too_short:
         return False
     return protocol in runs.lagging or math.inf in (runs.value(protocol, "mean_ms"), runs.value(protocol, "p99_ms"))
 

@@ -42,10 +42,8 @@ def unfair_or_missing(runs: LatencyRuns) -> list[Note]:
     notes = [*_without_mean(runs)]
     if served_ops := not_keeping_up(runs):
         notes.append(_lower_rate(runs, served_ops))
-    if runs.spared:
-        notes.append(
-            Note(f"{_names(runs.spared)} cannot win: a fault did not strike {'them' if runs.spared[1:] else 'it'}.")
-        )
+    if spared := [name for name in runs.protocols if name in runs.spared]:
+        notes.append(Note(f"{_names(spared)} cannot win: a fault did not strike {'them' if spared[1:] else 'it'}."))
     return notes
 
 

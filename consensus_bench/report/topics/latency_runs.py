@@ -107,8 +107,8 @@ class LatencyRuns:
         return len(self._records.get((protocol, ALL_SITES, "execute"), {}).keys() - {_POOLED})
 
     @cached_property
-    def spared(self) -> list[str]:
-        """The protocols that a fault missed, although it hit another one with the same seed."""
+    def spared(self) -> dict[str, set[str]]:
+        """The protocols that a fault missed, each with the rivals that it hit with the same seed."""
         by_seed: dict[str, dict[str, list[str]]] = {}
         for protocol in self.protocols:
             for seed, row in self._records.get((protocol, ALL_SITES, "execute"), {}).items():
@@ -116,8 +116,7 @@ class LatencyRuns:
                 by_seed.setdefault(seed, {})[protocol] = (
                     faults.split("; ") if faults and isinstance(faults, str) else []
                 )
-        found = set[str]().union(*(missed(injected, are_listed=False) for injected in by_seed.values()))
-        return [name for name in self.protocols if name in found]
+        return missed(*by_seed.values(), are_listed=False)
 
     @cached_property
     def too_fast(self) -> list[str]:

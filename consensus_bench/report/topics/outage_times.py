@@ -93,12 +93,12 @@ def _quantile(times: Mapping[int, float], statistic: str, spread: float) -> Esti
     return replace(found, low=max(found.low, min(times.values()) / 2), high=found.high if any(times.values()) else 0)
 
 
-def doubted(row: Row, protocol: str, why: str, *, low: float = math.inf, high: float = -math.inf) -> Row:
-    """Widen the range of a protocol's first estimate, if it has one."""
+def doubted(row: Row, protocol: str, why: str, **reach: Any) -> Row:
+    """Apply a ``Doubt`` to a protocol's first estimate, if it has one."""
     if protocol not in row.cells:
         return row
     first, *rest = row.cells[protocol]
-    return replace(row, cells={**row.cells, protocol: (first.doubted(why, low=low, high=high), *rest)})
+    return replace(row, cells={**row.cells, protocol: (first.doubted(why, **reach), *rest)})
 
 
 def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, label: str, event: str = "") -> Row:

@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from itertools import combinations
 
 from msgspec.structs import replace
 
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.ranking import duel
+
+
+def pairs_of(protocols: Iterable[str]) -> frozenset[frozenset[str]]:
+    """Return all pairs, as ``Row.skips`` has them."""
+    return frozenset(map(frozenset, combinations(protocols, 2)))
 
 
 def decided_by(topic: Topic, pairs: Collection[tuple[str, str]], rows: Sequence[Row]) -> Topic:
@@ -18,7 +23,7 @@ def decided_by(topic: Topic, pairs: Collection[tuple[str, str]], rows: Sequence[
         return topic
 
     ours = frozenset(map(frozenset, pairs))
-    others = frozenset(map(frozenset, combinations(topic.protocols, 2))) - ours
+    others = pairs_of(topic.protocols) - ours
     table = [*topic.rows, *(row for row in rows if not any(row is each for each in topic.rows))]
     chosen = {index for index, row in enumerate(table) if any(row is each for each in rows)}
     for index in chosen.symmetric_difference(topic.deciding):

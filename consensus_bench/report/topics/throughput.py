@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations, islice
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
@@ -27,6 +27,9 @@ from consensus_bench.report.topics.throughput_notes import (
     route_notes,
 )
 from consensus_bench.simulation.profiles import profile_names
+
+_Rivals: TypeAlias = Mapping[str, Collection[str] | None]
+"""The protocols that a doubt concerns, each with the ``rivals`` of its ``Doubt``."""
 
 
 def three_digits(ops: float) -> str:
@@ -105,7 +108,8 @@ def estimated_topic(
     if "best" in by_options:
         rows += [*islice(_with_other_winners(by_options), 1), by_options["best"]]
 
-    position = 0 if _unable_to_batch(searches, manifest) else len(rows) - 1
+    unable = _unable_to_batch(searches, manifest)
+    position = 0 if unable else len(rows) - 1
     deciding = rows[position]
     found = maxima(with_options(searches)[deciding.condition], manifest.protocols)
     details = (*range_details(deciding), *limit_details(found, manifest, ESTIMATED, is_brief=True))
@@ -129,36 +133,12 @@ def estimated_topic(
         notes=notes,
     )
     if position < len(rows) - 1:
-        topic = _at_best_among_equals(topic, searches, manifest, early)
+        unequal = {frozenset((name, rival)) for name, tuned in unable.items() for rival in tuned}
+        equal = [pair for pair in combinations(topic.protocols, 2) if frozenset(pair) not in unequal]
+        topic = decided_by(topic, equal, topic.rows[-1:])
     is_level = verdict(topic.deciding_rows).kind in ("tie", "uncertain")
     depends = is_level and any(verdict([row]).winners for row in rows)
     return replace(topic, data={"kind": "depends on options"} if depends else {})
-
-
-def _at_best_among_equals(topic: Topic, searches: Frame, manifest: Manifest, early: Collection[str]) -> Topic:
-    """The best options still decide between two protocols that both batch, or of which neither was tuned to."""
-    unable = _unable_to_batch(searches, manifest)
-    able = [name for name in topic.protocols if name not in unable]
-    topic = decided_by(topic, [*combinations(able, 2)], topic.rows[-1:])
-
-    untuned = [name for name in topic.protocols if name in (*unable, *_given_batching(searches, manifest))]
-    pairs = [pair for pair in combinations(untuned, 2) if not {*pair}.isdisjoint(unable)]
-    best = option_rows(searches[searches["protocol"].isin(untuned)], manifest, early).get("best") if pairs else None
-    if best is None:
-        return topic
-    return decided_by(
-        topic,
-        pairs,
-        [
-            replace(
-                best,
-                condition="best_as_batched",
-                where={"options": "best_as_batched"},
-                label="at best, batching as configured",
-                phrase="with the best options but for batching",
-            )
-        ],
-    )
 
 
 def option_rows(searches: Frame, manifest: Manifest, early: Collection[str] = ()) -> dict[str, Row]:
@@ -174,7 +154,7 @@ def option_rows(searches: Frame, manifest: Manifest, early: Collection[str] = ()
         found = maxima(own, manifest.protocols)
         cells = _estimates(found)
         if is_untuned:
-            cells = _doubted(cells, cells, "no other options were tried", high=math.inf)
+            cells = _doubted(cells, dict.fromkeys(cells), "no other options were tried", high=math.inf)
         if options == "best":
             cells = _doubted(cells, _unable_to_batch(searches, manifest), "batching could not be tried", high=math.inf)
 
@@ -198,7 +178,7 @@ def peak_topic(levels: Frame, manifest: Manifest, early: Collection[str] = ()) -
             cells[name] = replace(cells[name], is_least=True).doubted(NEVER_SATURATED, high=math.inf)
 
     cells = {name: cells[name] for name in manifest.protocols if name in cells}
-    cells = _with_doubts(cells, manifest, with_local_reads(manifest, manifest.protocols), early)
+    cells = _with_doubts(cells, manifest, with_local_reads(manifest, manifest.protocols), early, {})
     row = _row("configured", ("of the given loads", ""), PEAK, cells)
     row = replace(row, where={"options": "configured"})
     return Topic(metric="throughput", heading="load sweep", praise=PRAISE, rows=(row,))
@@ -222,35 +202,32 @@ def _with_doubts(
     manifest: Manifest,
     stale: Collection[str],
     early: Collection[str],
-    batch_alone: Collection[str] = (),
+    batch_alone: _Rivals,
 ) -> dict[str, Estimate]:
     """Widen the ranges of protocols that do less than their rivals, or whose costs are modelled in another way."""
-    cells = _doubted(cells, early, "writes are answered before they are durable", low=0)
+    cells = _doubted(cells, dict.fromkeys(early), "writes are answered before they are durable", low=0)
     cells = _doubted(cells, batch_alone, "batching is on by default, unlike for a rival", low=0)
     for why, unlike in (("reads may be stale", stale), ("real code runs, not a model", manifest.code.hosts)):
-        if not all(name in unlike for name in cells):
-            cells = _doubted(cells, unlike, why, low=0, high=math.inf)
+        cells = _doubted(cells, dict.fromkeys(unlike, cells.keys() - unlike), why, low=0, high=math.inf)
     return cells
 
 
-def _doubted(cells: Mapping[str, Estimate], names: Collection[str], why: str, **ends: float) -> dict[str, Estimate]:
-    return {name: each.doubted(why, **ends) if name in names else each for name, each in cells.items()}
+def _doubted(cells: Mapping[str, Estimate], rivals: _Rivals, why: str, **ends: float) -> dict[str, Estimate]:
+    return {
+        name: each.doubted(why, **ends, rivals=rivals[name]) if name in rivals else each for name, each in cells.items()
+    }
 
 
-def _unable_to_batch(searches: Frame, manifest: Manifest) -> list[str]:
-    """Return the protocols that were never searched with batching, if a rival was without the user's asking.
+def _unable_to_batch(searches: Frame, manifest: Manifest) -> dict[str, set[str]]:
+    """Return the protocols that were never searched with batching, each with the rivals that were, unasked.
 
     To beat them by batching would say nothing about their design.
     """
     if "batch_size" not in searches:
-        return []
+        return {}
     able = {*searches.loc[searches["batch_size"] > 1, "protocol"]}
-    tuned = able.difference(_given_batching(searches, manifest))
-    return [name for name in searches["protocol"].unique() if name not in able] if tuned else []
-
-
-def _given_batching(searches: Frame, manifest: Manifest) -> list[str]:
-    return [name for name, each in maxima(configured(searches), manifest.protocols).items() if each.batches]
+    tuned = able - {name for name, each in maxima(configured(searches), manifest.protocols).items() if each.batches}
+    return dict.fromkeys({*searches["protocol"]} - able, tuned) if tuned else {}
 
 
 # Options

@@ -11,13 +11,12 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.estimates import NOT_MEASURED
 from consensus_bench.report.formatting import plural
 from consensus_bench.report.frames import Frame, records, split_by
-from consensus_bench.report.model import Estimate, Measure, Row
+from consensus_bench.report.model import Doubt, Estimate, Measure, Row
 from consensus_bench.report.topics.latency import MEAN, P99, marked_tail
 from consensus_bench.report.topics.latency_doubts import (
     LEAST_OPERATIONS,
     OWN_OVERLOAD,
     TOO_FEW,
-    Doubt,
     fairness_doubts,
     widened,
 )

@@ -28,7 +28,7 @@ def runs_of(setup, metric):
 
 
 def measured(setup, runs):
-    return measured_crashes(setup, Lab().outcomes(runs))
+    return measured_crashes(Lab().outcomes(runs))
 
 
 @pytest.mark.parametrize(

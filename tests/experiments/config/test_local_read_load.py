@@ -52,8 +52,10 @@ def test_all_combinations_of_a_study_get_the_same_think_time(key):
 
 def test_local_reads_do_not_delay_the_start_of_a_measured_outage():
     setup = prepare(make_scenario(LOCAL))
-    assert {run.settings.workload.reads for run in crash_runs(setup) if run.row != SURVIVING_SITES} == {0}
-    assert len(timed_operations(setup, operations([0, 1], [5, 2], kind=[PUT, GET]))) == 1
+    local = [run for run in crash_runs(setup) if run.settings.options.get("reads") == "local"]
+    assert {run.settings.workload.reads for run in local if run.row != SURVIVING_SITES} == {0}
+    assert [run for run in crash_runs(setup) if run.only_writes] == local
+    assert len(timed_operations(local[0], operations([0, 1], [5, 2], kind=[PUT, GET]))) == 1
     assert prepare_failover({"workload": {"reads": 0.95}, "options": LOCAL["options"]}).workload.think_ms == 0
 
 

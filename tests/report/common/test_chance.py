@@ -31,4 +31,4 @@ def test_random_faults_concern_a_leaderless_protocol_but_an_election_does_not(se
 
 def test_a_process_need_not_transfer_the_leadership_of_a_leaderless_protocol():
     injected = {"raft": ["crash", "hand-over"], "epaxos": ["crash"], "other": ["hand-over"]}
-    assert missed(injected, are_listed=False) == {"other"}
+    assert missed(injected, are_listed=False) == {"other": {"raft", "epaxos"}}

@@ -134,7 +134,7 @@ def test_long_trials_that_a_retry_ended_are_counted(downtimes_ms, saved_ms, retr
         ({"end_state": ["backlogged"] + ["recovered"] * 5, "served_ops": 30, "offered_ops": 36}, {}, True),
         ({"end_state": "unstable"}, {}, True),
         ({"overloaded": 1}, {}, False),
-        ({}, {"missed": ["raft"]}, False),
+        ({}, {"missed": {"raft": ["other"]}}, False),
     ],
 )
 def test_a_doubted_protocol_cannot_win(columns, keys, can_lose):
@@ -231,6 +231,31 @@ def test_two_protocols_have_the_same_verdict_beside_any_third(cluster, fault):
     for pair in combinations("abc", 2):
         if frames.keys() & pair:
             assert duel(together, *pair).kind == duel(rows_of(pair), *pair).kind
+
+
+def with_reads(name, all_ms, writes_ms):
+    latencies = {f"{kind}_{when}_ms": 100.0 for kind in ("read", "write") for when in ("before", "after")}
+    return crashes(name, [all_ms] * 6, write_downtime_ms=writes_ms, write_unavailable_ms=1.0, **latencies)
+
+
+def test_local_reads_leave_out_only_the_reads_of_their_own_protocol():
+    frames = [with_reads("a", 500, 3000), with_reads("b", 1500, 1500), with_reads("c", 0, 2000)]
+    topic = topic_of(*frames, manifest={"options": {"c": {"reads": "local"}}, "workload": {"reads": 0.5}})
+    assert [cell[0].value for cell in topic.rows[0].cells.values()] == [500, 1500, 2000]
+    assert verdict_of(topic)["winners"] == winners(*frames[:2]) == ["a"]
+
+
+def test_two_protocols_that_a_fault_missed_alike_are_ranked_between_them():
+    frames = [crashes(name, [ms] * 6) for name, ms in (("a", 500), ("b", 1500), ("c", 3000))]
+    rows = topic_of(*frames, missed={"a": ["c"], "b": ["c"]}).deciding_rows
+    assert [duel(rows, "a", rival).kind for rival in "bc"] == ["win", "not ranked"]
+
+
+@pytest.mark.parametrize(("during_ms", "kind"), [(62, "tie"), (70, "win")])
+def test_a_lasting_fault_is_decided_by_latency_only_if_it_slows_one_of_the_two(during_ms, kind):
+    pair = [crashes("a", [0] * 6, before_ms=60.0, after_ms=during_ms), crashes("b", [0] * 6)]
+    for third in ([], [crashes("c", [0] * 6, after_ms=900.0)]):
+        assert duel(topic_of(*pair, *third, fault=SLOW_LINK).deciding_rows, "a", "b").kind == kind
 
 
 def at_two_sites(name, surviving_ms, faulty_ms, wait_ms, outages=1, has_groups=False, spares_a_site=True):

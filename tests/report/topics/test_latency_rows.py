@@ -1,13 +1,16 @@
 """The rows on latency and availability, from tables whose answers are known."""
 
 import math
+from itertools import combinations
 
 import pandas as pd
 import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.migrations.tables import migrate_latencies
-from consensus_bench.report.ranking import verdict
+from consensus_bench.report.ranking import duel, verdict
 from consensus_bench.report.topics.latency import commit_row, latency_topic
 from consensus_bench.report.topics.latency_notes import latency_notes
 from consensus_bench.report.topics.latency_runs import LatencyRuns
@@ -78,6 +81,29 @@ def test_a_third_protocol_changes_no_verdict_between_two():
     assert outcome(runs_of(raft=(166, 288), toq=(114.5, 198), epaxos=(114.2, 312))) == ("toq",)
 
 
+STALE = {"staleness_count": 5}
+HIT = {"injected_faults": "crash:leader@3"}
+oddities = [STALE, HIT, {"injected_faults": "pause:a@3"}, {"in_time_share": 0.9}, {"unanswered": 1}, {"count": 30}]
+protocols = st.tuples(
+    st.sampled_from([80, 100, 160]),
+    st.sampled_from([200, 300]),
+    st.lists(st.sampled_from(oddities), max_size=2).map(lambda own: {k: v for each in own for k, v in each.items()}),
+)
+
+
+@pytest.mark.slow
+@settings(derandomize=True, max_examples=40, deadline=None)
+@given(st.tuples(protocols, protocols, protocols))
+@example(((80, 200, STALE), (160, 300, STALE), (100, 200, {})))
+@example(((80, 200, {}), (160, 300, {}), (100, 200, HIT)))
+def test_two_protocols_have_the_same_verdict_beside_any_third(cluster):
+    named = dict(zip(("a", "b", "epaxos"), cluster, strict=True))
+    together = latency_topic(runs_of(**named)).deciding_rows
+    for pair in combinations(named, 2):
+        alone = latency_topic(runs_of(**{name: named[name] for name in pair})).deciding_rows
+        assert duel(together, *pair).kind == duel(alone, *pair).kind
+
+
 @pytest.mark.parametrize(
     ("cells", "manifest"),
     [
@@ -95,8 +121,8 @@ def test_a_doubt_denies_a_win_and_widens_no_other_range(cells, manifest):
     runs = runs_of(manifest=manifest, raft=(166, 288, rival), epaxos=(110, 190, cells))
     row = latency_topic(runs).rows[0]
     assert outcome(runs) == "not ranked"
-    assert (row.cells["epaxos"][0].value, row.cells["epaxos"][0].high) == (110, math.inf)
-    assert (row.cells["raft"][0].low, row.cells["raft"][0].high, row.cells["raft"][0].doubt) == (166, 166, "")
+    assert (row.cells["epaxos"][0].value, row.cells["epaxos"][0].against("raft").high) == (110, math.inf)
+    assert (row.cells["raft"][0].low, row.cells["raft"][0].high, row.cells["raft"][0].doubts) == (166, 166, [])
 
 
 def test_a_protocol_that_leaves_operations_waiting_can_still_lose():

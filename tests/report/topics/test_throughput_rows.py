@@ -1,9 +1,12 @@
 """The rows on the maximum throughput, from searches whose answers are known."""
 
 import math
+from itertools import combinations
 
 import pandas as pd
 import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.document.winners import verdicts_as_data
@@ -314,6 +317,46 @@ def test_estimates_that_tried_no_other_options_are_shown_but_not_ranked():
     topic = estimated_topic(searches.drop(columns=["low_ops", "high_ops", "as_configured", "batch_size"]), manifest)
     assert [verdict([row]).kind for row in topic.rows] == ["not ranked"] * 2
     assert [row.cells["raft"][0].value for row in topic.rows] == [14, 48]
+
+
+def rows_of(topic_of, protocols):
+    """Each protocol has a maximum without batching, a way to batch, and the traits that set it apart."""
+    rows, entries, options, hosts = [], [], {}, {}
+    for name, (ops, batching, traits) in protocols.items():
+        batches_as_given = batching in ("given", "preset")
+        own = [search(name, 4 * ops, "batched", as_configured=int(batches_as_given))] if batching else []
+        own += (
+            [] if batches_as_given else variants(name, unbatched=ops, thrifty=ops * (2 if "thrifty" in traits else 1))
+        )
+        rows += own if topic_of is estimated else [each for each in own if each["as_configured"]]
+        entries.append(f"{name}=raft-etcd" if batching == "preset" else name)
+        options[name] = {"reads": "local" if "stale" in traits else "log"}
+        hosts |= {name: {}} if "real" in traits else {}
+    recorded = {"options": options, "workload": {"reads": 0.5}, "code": {"hosts": hosts}}
+    return topic_of(*rows, scenario={"protocols": entries}, **recorded).deciding_rows
+
+
+protocols = st.tuples(
+    st.sampled_from([100, 200, 500]),
+    st.sampled_from(["", "tuned", "given", "preset"]),
+    st.sets(st.sampled_from(["stale", "real", "thrifty"]), max_size=2),
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("topic_of", [searched, estimated])
+@settings(derandomize=True, max_examples=15, deadline=None)
+@given(st.tuples(protocols, protocols, protocols))
+@example(((100, "", {"stale"}), (200, "", {"stale"}), (100, "", ())))
+@example(((100, "", {"real"}), (200, "", {"real"}), (100, "", ())))
+@example(((100, "preset", ()), (200, "preset", ()), (100, "", ())))
+@example(((100, "", {"thrifty"}), (100, "", ()), (100, "tuned", ())))
+@example(((100, "", ()), (100, "given", ()), (100, "tuned", ())))
+def test_two_protocols_have_the_same_verdict_beside_any_third(topic_of, cluster):
+    named = dict(zip("abc", cluster, strict=True))
+    together = rows_of(topic_of, named)
+    for pair in combinations(named, 2):
+        assert duel(together, *pair).kind == duel(rows_of(topic_of, {name: named[name] for name in pair}), *pair).kind
 
 
 # The peak of a load sweep

@@ -54,11 +54,10 @@ def has_steady_rate(manifest: Manifest | None) -> bool:
 
 
 def sets_own_load(manifest: Manifest | None) -> bool:
-    """Whether the run is known to be a closed loop that neither a fault nor a first election disturbs."""
+    """Whether the run is known to be a closed loop without listed faults or processes."""
     if manifest is None or manifest.workload.rate or manifest.workload.keys == "trace":
         return False
-    scenario = manifest.scenario
-    return not (scenario.faults or scenario.processes or is_left_to_chance(manifest, manifest.protocols))
+    return not (manifest.scenario.faults or manifest.scenario.processes)
 
 
 def notable_tolerance(manifest: Manifest) -> dict[str, int]:

@@ -24,12 +24,12 @@ def searched_with(manifest: Manifest, batched: Collection[str]) -> Iterator[str]
         yield from as_notes([fact], "condition", "throughput")
 
 
-def batching_alone(manifest: Manifest, batched: Collection[str], rivals: Collection[str]) -> list[str]:
-    """Return those of ``batched`` that the search chose to batch, if one of their ``rivals`` had to do without."""
+def batching_alone(manifest: Manifest, batched: Collection[str], rivals: Collection[str]) -> dict[str, list[str]]:
+    """Return those of ``batched`` that the search chose to batch, each with the ``rivals`` that had to do without."""
     chosen = [label for label, _ in _left_to_preset(manifest, batched)]
     options = manifest.settings.get("options", {})
     unbatched = [name for name in rivals if name not in chosen and "batch_size" not in options.get(name, ())]
-    return chosen if unbatched else []
+    return dict.fromkeys(chosen, unbatched) if unbatched else {}
 
 
 def saturated_without(manifest: Manifest, saturated: Collection[str]) -> Iterator[str]:
