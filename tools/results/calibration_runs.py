@@ -1,4 +1,4 @@
-"""The pools of runs that the result ``calibration`` resamples. Each has the default scenario, with many seeds."""
+"""The pools of runs that the result ``calibration`` resamples. Each has the default sites and many seeds."""
 
 from __future__ import annotations
 

@@ -62,7 +62,7 @@ Checksums are not modelled.
 ## PreVote and CheckQuorum
 
 These options add no latency while the leader is healthy. This is Raft's downtime after a leader crash in five regions,
-over {trials} trials:
+over {trials} trials with 4 closed-loop clients per site:
 
 {downtime}
 """
@@ -111,7 +111,8 @@ def _measure(rules: Sequence[Rule], sites: Sequence[str]) -> Iterator[tuple[Any,
 
 def _downtime(trials: int) -> Iterator[tuple[str, str, str]]:
     options = {"off": {"pre_vote": False, "check_quorum": False}}
-    with failover(protocols=["on=raft", "off=raft"], options=options, seeds=trials, at=2.0, duration=9.0) as run:
+    load = {"clients": 4, "at": 2.0, "duration": 9.0}
+    with failover(protocols=["on=raft", "off=raft"], options=options, seeds=trials, **load) as run:
         for label, ms in run.failover.query("site == 'ALL'").groupby("protocol", sort=False)["downtime_ms"]:
             yield label, f"{statistics.median_low(ms):,.0f}", f"{ms.max():,.0f}"
 

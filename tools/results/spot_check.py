@@ -78,7 +78,7 @@ def _baselines(_scratch: Path) -> Iterator[Cell]:
 
 def _break_even(scratch: Path) -> Iterator[Cell]:
     grid = {"clients": [3], "conflict": [30]}
-    study = consensus_bench.study(grid, protocols=["multi-paxos", "epaxos"], runs=5, jobs=1, out=scratch)
+    study = consensus_bench.study(grid, protocols=["multi-paxos", "epaxos"], runs=5, duration=16, jobs=1, out=scratch)
     wanted = "metric == 'execute' and site == 'ALL'"
     stored = consensus_bench.load(RESULTS / "break-even").query(wanted)
     now = consensus_bench.load(checked(study)).query(wanted)
