@@ -88,8 +88,9 @@ counterexample](../explored/mutants.md), written as prefix + steps if the search
 
 ## Lease reads
 
-These mutants run the [scenarios with lease reads](../../docs/soak.md#leases) among the {seeds} seeds of a default soak,
-with the options that the soak draws (`make track-record ARGS=leases`). *Seed* is the first that fails.
+These mutants run the [scenarios with lease reads](../../docs/soak.md#liveness-scenarios) among the {seeds} seeds
+of a default soak, with the options that the soak draws (`make track-record ARGS=leases`).
+*Seed* is the first that fails.
 
 {leases}
 """
