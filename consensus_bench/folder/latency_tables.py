@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from decimal import Decimal
 from itertools import takewhile
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -37,16 +37,11 @@ from consensus_bench.measure.metrics.latency import (
     Latencies,
     LatencySamples,
     Metric,
-    Window,
-    column,
     latency_samples,
-    measured,
     summarise,
-    throughput,
-    window_of,
     with_stalls,
 )
-from consensus_bench.measure.metrics.staleness import STALENESS_COLUMNS, staleness_cells, staleness_samples
+from consensus_bench.measure.metrics.staleness import STALENESS_COLUMNS, LocalReads, staleness_cells, staleness_samples
 from consensus_bench.measure.metrics.weighted import (
     WEIGHTED_COLUMNS,
     as_reported,
@@ -54,15 +49,13 @@ from consensus_bench.measure.metrics.weighted import (
     uncensored_if_few,
     weighted_statistics,
 )
+from consensus_bench.measure.operations import Operations, Window, window_of
 from consensus_bench.measure.outcome import Finished, Numbers, passed
 from consensus_bench.measure.probes import RESOURCES_THAT_LIMIT, Probe
 from consensus_bench.measure.run import Purpose, Run
 from consensus_bench.scenario.bounds import bounds
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.simulation.fault_free_world import Usage
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 ALL: Final = "ALL"
 FAILURES: Final = "failures"
@@ -175,7 +168,7 @@ def summary_table(setup: Setup, main: Finished) -> Csv:
 
 def summary_rows(
     protocol: str,
-    runs: Iterable[tuple[int, Window, Table]],
+    runs: Iterable[tuple[int, Window, Operations]],
     sites: Sequence[str],
     *,
     open_loop: bool,
@@ -204,26 +197,25 @@ class _ProtocolSummary:
         self._samples: dict[tuple[str, Metric], list[dict[str, LatencySamples]]] = {}
         self._rates: dict[str, list[float]] = {}
         self._availability: dict[str, list[Values]] = {}
-        self._staleness: dict[str, list[Table]] = {}
+        self._staleness: dict[str, list[LocalReads]] = {}
 
-    def add_run(self, seed: int, window: Window, table: Table) -> Iterator[Row]:
+    def add_run(self, seed: int, window: Window, operations: Operations) -> Iterator[Row]:
         """Keep the samples of a run, and yield its own rows."""
         self._is_replayed = window.replayed
-        kinds = kinds_in(table)
-        has_local_reads = len(staleness_samples(table)) > 0
-        by_site = [(site, table[column(table, "site") == number]) for number, site in enumerate(self._sites)]
-        is_keeping_up = self._open_loop and summarise(latency_samples(table, window, "execute")).stuck_share == 0
+        kinds = kinds_in(operations)
+        has_local_reads = operations.is_local_read.any()
+        is_keeping_up = self._open_loop and summarise(latency_samples(operations, window, "execute")).stuck_share == 0
 
-        for site, operations in (*by_site, (ALL, table)):
-            rate = throughput(operations, window)
-            availability = site_metrics(operations, window, open_loop=self._open_loop)
-            staleness = [staleness_samples(measured(operations, window))] if has_local_reads else []
+        for site, rows in (*operations.by_site(self._sites).items(), (ALL, operations)):
+            rate = rows.throughput(window)
+            availability = site_metrics(rows, window, open_loop=self._open_loop)
+            staleness = [staleness_samples(rows.measured(window))] if has_local_reads else []
             self._rates.setdefault(site, []).append(rate)
             self._availability.setdefault(site, []).append(availability)
             self._staleness.setdefault(site, []).extend(staleness)
 
             for metric in METRICS:
-                sample = samples_by_kind(operations, window, metric, kinds)
+                sample = samples_by_kind(rows, window, metric, kinds)
                 if is_keeping_up and site != ALL:
                     sample = {kind: uncensored_if_few(own) for kind, own in sample.items()}
                 self._samples.setdefault((site, metric), []).append(sample)
@@ -268,11 +260,11 @@ class _ProtocolSummary:
         return {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
 
 
-def rows_of_run(run: Run, table: Table) -> list[tuple[Any, ...]]:
+def rows_of_run(run: Run, operations: Operations) -> list[tuple[Any, ...]]:
     """The rows of ``summary.csv`` for a single run."""
     settings = run.settings
     sites = [settings.geography.places[number] for number in settings.geography.clients]
-    one = [(run.seed, window_of(settings), table)]
+    one = [(run.seed, window_of(settings), operations)]
     rows = summary_rows(run.protocol, one, sites, open_loop=settings.workload.rate > 0, shares=run.shares)
     return [tuple(row) for row in takewhile(lambda row: row[1] != ALL, rows)]  # skip the pooled rows
 

@@ -6,14 +6,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S, column, due_within, latencies_ns, window_of
-from consensus_bench.measure.metrics.staleness import local_read_column
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.measure.operations import Operations, window_of
 from consensus_bench.measure.outcome import Finished
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.operations import KINDS, NEVER, PATHS
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
+    from consensus_bench.measure.operations import Integers
 
 _TIMES: Final = ("due_ns", "sent_ns", "committed_ns", "executed_ns", "answered_ns")
 
@@ -30,7 +30,7 @@ class _ParquetFile:
         """The Arrow schema."""
         raise NotImplementedError
 
-    def columns(self, run: Run, table: Table) -> list[Any]:
+    def columns(self, run: Run, operations: Operations) -> list[Any]:
         """The columns of one run, in schema order."""
         raise NotImplementedError
 
@@ -64,7 +64,7 @@ def _dictionary_array(codes: Any, names: Sequence[str]) -> Any:
     return pa.DictionaryArray.from_arrays(pa.array(codes.astype("int32")), pa.array(list(names), pa.string()))
 
 
-def _nullable(values: Table) -> Any:
+def _nullable(values: Integers) -> Any:
     import pyarrow as pa
 
     return pa.array(values, pa.int64(), mask=values == NEVER)
@@ -88,34 +88,30 @@ class OperationsFile(_ParquetFile):
             ]
         )  # fmt: skip
 
-    def columns(self, run: Run, table: Table) -> list[Any]:
+    def columns(self, run: Run, operations: Operations) -> list[Any]:
         import pyarrow as pa
 
-        protocol, seed = self.labelled(run, len(table))
+        protocol, seed = self.labelled(run, len(operations))
 
-        def plain(name: str) -> Any:
-            return pa.array(column(table, name), pa.int64())
-
-        has_response = column(table, "answered_ns") != NEVER
-        is_measured = due_within(table, window_of(run.settings)) & has_response
-        outdated = local_read_column(table, "outdated")
+        is_measured = window_of(run.settings).covers(operations.due_ns) & operations.is_answered
+        outdated = operations.outdated
 
         return [
             protocol,
             seed,
-            _dictionary_array(column(table, "site"), self.sites),
-            plain("client"),
-            plain("sequence"),
-            plain("key"),
-            _dictionary_array(column(table, "kind"), KINDS),
-            *(_nullable(column(table, name)) for name in _TIMES),
-            _dictionary_array(column(table, "path"), PATHS),
-            plain("attempts"),
-            _nullable(column(table, "value")),
-            _nullable(column(table, "result")),
+            _dictionary_array(operations.site, self.sites),
+            operations.client,
+            operations.sequence,
+            operations.key,
+            _dictionary_array(operations.kind, KINDS),
+            *(_nullable(getattr(operations, name)) for name in _TIMES),
+            _dictionary_array(operations.path, PATHS),
+            operations.attempts,
+            _nullable(operations.value),
+            _nullable(operations.result),
             pa.array(is_measured),
-            _nullable(column(table, "given_up_ns")),
-            _nullable(local_read_column(table, "staleness_ns")),
+            _nullable(operations.given_up_ns),
+            _nullable(operations.staleness_ns),
             pa.array(outdated == 1, mask=outdated == NEVER),
         ]
 
@@ -134,11 +130,14 @@ class TrialsFile(OperationsFile):
 
         return super().schema().append(pa.field("fault", _dictionary_type()))
 
-    def columns(self, run: Run, table: Table) -> list[Any]:
+    def columns(self, run: Run, operations: Operations) -> list[Any]:
         import numpy as np
 
         number = self.faults.index(run.fault)
-        return [*super().columns(run, table), _dictionary_array(np.full(len(table), number, np.int32), self.faults)]
+        return [
+            *super().columns(run, operations),
+            _dictionary_array(np.full(len(operations), number, np.int32), self.faults),
+        ]
 
 
 class TimelineFile(_ParquetFile):
@@ -156,20 +155,20 @@ class TimelineFile(_ParquetFile):
             ]
         )  # fmt: skip
 
-    def columns(self, run: Run, table: Table) -> list[Any]:
+    def columns(self, run: Run, operations: Operations) -> list[Any]:
         import numpy as np
         import pyarrow as pa
 
-        completed = table[column(table, "answered_ns") != NEVER]
-        answered_second = column(completed, "answered_ns") // NS_PER_S
-        latency_ns = latencies_ns(completed, "execute")
+        completed = operations[operations.is_answered]
+        answered_second = completed.answered_ns // NS_PER_S
+        latency_ns = completed.latency_ns
 
         # The timeline has a row per site and second. Responses may arrive after the run's nominal end.
         last_second = int(answered_second.max(initial=-1))
         seconds = max(int(np.ceil(run.settings.duration_s)), last_second + 1)
         sites = len(self.sites)
         rows = sites * seconds
-        row_of_operation = column(completed, "site") * seconds + answered_second
+        row_of_operation = completed.site * seconds + answered_second
 
         count = np.bincount(row_of_operation, minlength=rows)
         total_ns = np.zeros(rows, np.int64)

@@ -16,8 +16,8 @@ from consensus_bench.folder.etcd_database import warn_of_database
 from consensus_bench.folder.manifest_file import Violation
 from consensus_bench.lab.conduct import RunFolder
 from consensus_bench.lab.provenance import trace_manifest
-from consensus_bench.measure.metrics.latency import window_of
 from consensus_bench.measure.metrics.plausibility import jitter_cv
+from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.outcome import Finished, passed
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.catalogue import about, fault_meanings

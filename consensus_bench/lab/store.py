@@ -81,7 +81,7 @@ class Store:
 
         with atomic(self._operations_file(run.key)) as new, new.open("wb") as file:
             writer: Any = SimpleNamespace(write=file.write)  # given a real file, NumPy hides why a write failed
-            np.save(writer, outcome.operations)
+            np.save(writer, outcome.operations.array)
         return msgspec.structs.replace(outcome, source=True)
 
     def _recalled(self, key: str, kind: type[R]) -> R | None:

@@ -10,21 +10,19 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from subprocess import Popen
-from typing import TYPE_CHECKING, ClassVar, Final, NamedTuple
+from typing import ClassVar, Final, NamedTuple
 
 from consensus_bench.contract import Command
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import Clock, Delays, Tasks, until
 from consensus_bench.live.wal import READ_BYTES
 from consensus_bench.live.wire import Counters, Note, Poll, Response
+from consensus_bench.measure.operations import Operations
 from consensus_bench.simulation.network import TICK_BITS, TICKS
 from consensus_bench.simulation.operations import PATHS
 from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification import Check
 from consensus_bench.verification.local_reads import LocalReads
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 _LOG_LINES: Final = 100
 
@@ -126,7 +124,7 @@ class LiveCluster(ABC):
         """Ask the members for their resource usage. Their replies are appended to ``counters``."""
         return
 
-    def verify(self, table: Table) -> list[Check]:
+    def verify(self, operations: Operations) -> list[Check]:
         """Check the members' internal state after the run."""
         return []
 

@@ -11,7 +11,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.live.clients import Clients
 from consensus_bench.live.cluster import LiveCluster
 from consensus_bench.live.timing import until
-from consensus_bench.measure.metrics.latency import window_of
+from consensus_bench.measure.operations import window_of
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import Crash, Fault, Partition, Pause, StallingDisk
 from consensus_bench.simulation.faults.links import SelectedLinks

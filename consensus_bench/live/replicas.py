@@ -14,7 +14,6 @@ from pathlib import Path
 from subprocess import Popen
 from tempfile import TemporaryFile
 from time import monotonic_ns
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -30,12 +29,10 @@ from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.live.timing import until
 from consensus_bench.live.wal import read_records
 from consensus_bench.measure.execution import NO_ERROR, check_requested
+from consensus_bench.measure.operations import Operations
 from consensus_bench.simulation.world_state import Settings
 from consensus_bench.verification import Check, Verifier
 from consensus_bench.verification.local_reads import LocalReads, check_permitted, selects_local_reads
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 
 class ReplicaFailed(Exception):
@@ -166,7 +163,7 @@ class ReplicaCluster(LiveCluster):
             return ConfigError(f"{self.settings.protocol}: the replica at {self.sites[member]} stopped: {cause}")
         return ReplicaFailed("\n".join(log).strip() or f"exit status {status}")
 
-    def verify(self, table: Table) -> list[Check]:
+    def verify(self, operations: Operations) -> list[Check]:
         """Check safety by replaying the commits and executions in the replicas' journals, in time order."""
         options = make_options(self._protocol, self.settings.options, len(self.members))
         verifier = Verifier(len(self.members), self._protocol.checked_order(options))
@@ -191,10 +188,10 @@ class ReplicaCluster(LiveCluster):
                 if self.local_reads is not None:
                     self.local_reads.follow(member, (tag, a, b), at_ns)
         except PropertyViolated as violation:
-            return [Check(violation.name, "violated", len(table), violation.detail)]
+            return [Check(violation.name, "violated", len(operations), violation.detail)]
         except ProtocolBug as error:
-            return [Check(NO_ERROR, "violated", len(table), str(error))]
-        return [*verifier.finish(), check_requested(verifier.chosen(), table)]
+            return [Check(NO_ERROR, "violated", len(operations), str(error))]
+        return [*verifier.finish(), check_requested(verifier.chosen(), operations)]
 
     def _read_journals(self, member: int, verifier: Verifier) -> Iterator[tuple[int, int, effects.Effect]]:
         for incarnation, path in enumerate(self._journals[member]):

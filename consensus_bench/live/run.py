@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from time import monotonic_ns
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 import numpy as np
@@ -24,15 +24,13 @@ from consensus_bench.measure import execution as measure
 from consensus_bench.measure.metrics import latency
 from consensus_bench.measure.metrics.backlog import backlog
 from consensus_bench.measure.metrics.staleness import with_staleness
+from consensus_bench.measure.operations import Operations, operations_of, window_of
 from consensus_bench.measure.outcome import CLOSED_LOOP, Numbers, Outcome
 from consensus_bench.measure.run import Stopped
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.faults.effects import Injected
 from consensus_bench.simulation.world_state import SECOND_NS, Settings
 from consensus_bench.verification import Check
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 START_TIMEOUT_S: Final = 120
 MAX_TIMER_LAG_MS: Final = 1.0
@@ -63,7 +61,7 @@ class LiveRun:
         self._etcd = etcd
         self.host = HostLoad()
         self.fault_log: list[Injected] = []
-        self._window = latency.window_of(settings)
+        self._window = window_of(settings)
         self._drain_s = min(settings.drain_s, settings.client_timeout_ms / 1000 + _RETRY_GRACE_S)
         self._lags_ns: list[int] = []
 
@@ -84,9 +82,9 @@ class LiveRun:
                 self.cluster.tasks.run(lambda: self._run(stop))
                 return self._check()
         except ReplicaFailed as error:
-            table = self._clients.operations.table()
-            check = Check(measure.NO_ERROR, "violated", len(table), str(error).splitlines()[-1])
-            return Outcome([check], None, str(error), source=table)
+            operations = operations_of(self._clients)
+            check = Check(measure.NO_ERROR, "violated", len(operations), str(error).splitlines()[-1])
+            return Outcome([check], None, str(error), source=operations)
         except OSError as error:
             raise ConfigError(f"the live run failed: {error}") from error
 
@@ -133,33 +131,32 @@ class LiveRun:
             process.kill()
             process.wait()
         pending = self._clients.finish()
-        table = self._clients.operations.table()
-        table = table[np.argsort(latency.column(table, "due_ns"), kind="stable")]
-        detail = f"{pending} of {len(table)} operations had no response {self._drain_s:g} s after the load ended"
-        checks = self.cluster.verify(table)
+        operations = operations_of(self._clients).by_arrival()
+        detail = f"{pending} of {len(operations)} operations had no response {self._drain_s:g} s after the load ended"
+        checks = self.cluster.verify(operations)
         if self.cluster.local_reads is not None:
             if any(check.verdict == "violated" for check in checks):  # the later local reads are not identified
-                return Outcome(checks, None, source=table)
-            table = with_staleness(table, self.cluster.local_reads.served)
-        checks += measure.check_history(table)
-        checks.append(Check(measure.ANSWERED, "not decided" if pending else "holds", len(table), detail))
+                return Outcome(checks, None, source=operations)
+            operations = with_staleness(operations, self.cluster.local_reads.served)
+        checks += measure.check_history(operations)
+        checks.append(Check(measure.ANSWERED, "not decided" if pending else "holds", len(operations), detail))
         is_violated = any(check.verdict == "violated" for check in checks)
-        return Outcome(checks, None if is_violated else self._numbers(table), source=table)
+        return Outcome(checks, None if is_violated else self._numbers(operations), source=operations)
 
-    def _numbers(self, table: Table) -> Numbers:
+    def _numbers(self, operations: Operations) -> Numbers:
         window = self._window
-        throughput = latency.throughput(table, window)
+        throughput = operations.throughput(window)
         return Numbers(
             commits=round(throughput * window.seconds),
             throughput_ops=throughput,
-            commit=latency.summarise(latency.latency_samples(table, window, "commit")),
-            execute=latency.summarise(latency.latency_samples(table, window, "execute")),
-            fast_share=latency.fast_share(latency.measured(table, window)),
+            commit=latency.summarise(latency.latency_samples(operations, window, "commit")),
+            execute=latency.summarise(latency.latency_samples(operations, window, "execute")),
+            fast_share=operations.measured(window).fast_share,
             usage=[self._usage(polls) for polls in self.cluster.counters.values()],
             facts=dict(self.cluster.facts),
             elections=self.elections,
             faults=self.fault_log,
-            backlog=backlog(table, window) if self.settings.workload.rate else CLOSED_LOOP,
+            backlog=backlog(operations, window) if self.settings.workload.rate else CLOSED_LOOP,
         )
 
     def _usage(self, polls: list[Counters]) -> Usage:

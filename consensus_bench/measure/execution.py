@@ -22,23 +22,16 @@ from consensus_bench.contract.text import explain
 from consensus_bench.measure.metrics.backlog import backlog
 from consensus_bench.measure.metrics.by_kind import latencies_by_kind
 from consensus_bench.measure.metrics.lag import lags
-from consensus_bench.measure.metrics.latency import (
-    METRICS,
-    column,
-    fast_share,
-    measured,
-    throughput,
-    window_of,
-    with_stalls,
-)
-from consensus_bench.measure.metrics.staleness import local_read_column, with_staleness
+from consensus_bench.measure.metrics.latency import METRICS, with_stalls
+from consensus_bench.measure.metrics.staleness import with_staleness
 from consensus_bench.measure.metrics.weighted import weighted_in_run
+from consensus_bench.measure.operations import Operations, operations_of, window_of
 from consensus_bench.measure.outcome import CLOSED_LOOP, Numbers, Outcome
 from consensus_bench.measure.run import Run, Stopped
 from consensus_bench.measure.settling import settle_and_check
 from consensus_bench.measure.steady_state import lead_into_load, service, usage_without_stragglers
 from consensus_bench.measure.windows import fullest_windows
-from consensus_bench.simulation.operations import KIND_CODES, KINDS, NEVER, Operations
+from consensus_bench.simulation.operations import KIND_CODES, KINDS, NEVER
 from consensus_bench.simulation.outage_probes import add_probes
 from consensus_bench.simulation.process_loading import ProcessError
 from consensus_bench.simulation.world import World
@@ -48,7 +41,7 @@ from consensus_bench.verification.local_reads import CONSISTENT_PREFIX, LINEARIZ
 from consensus_bench.verification.online import NON_TRIVIALITY
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
+    from consensus_bench.measure.operations import Integers
 
 LINEARIZABILITY: Final = "linearizability"
 ANSWERED: Final = "every operation answered"
@@ -106,27 +99,27 @@ def started(build: Callable[[], World]) -> World | Outcome:
     except (ConfigError, MemoryError):
         raise
     except Exception as error:
-        return msgspec.structs.replace(_failed(error, 0), source=Operations().table())
+        return msgspec.structs.replace(_failed(error, 0), source=Operations.from_columns())
 
 
-def _for_run(run: Run, numbers: Numbers, world: World, table: Table) -> Numbers:
+def _for_run(run: Run, numbers: Numbers, world: World, operations: Operations) -> Numbers:
     """Add the measurements that only some runs ask for."""
     window = window_of(run.settings)
     if run.fits_usage:
         numbers = msgspec.structs.replace(numbers, usage=usage_without_stragglers(world, fitted=True))
 
     if run.lead_in:
-        at_full_load = table[column(table, "due_ns") >= run.lead_in.until_s * SECOND_NS]
+        at_full_load = operations[operations.due_ns >= run.lead_in.until_s * SECOND_NS]
         numbers = msgspec.structs.replace(
             numbers,
             backlog=backlog(at_full_load, window),
-            service=service(table, window),
+            service=service(operations, window),
             must_keep_up=world.must_keep_up(),
         )
 
     if run.purpose in ("load", "conflict", "workload", "capacity") and run.shares:
-        window = with_stalls(window, table)
-        by_share = {str(name): weighted_in_run(table, window, name, run.shares) for name in METRICS}
+        window = with_stalls(window, operations)
+        by_share = {str(name): weighted_in_run(operations, window, name, run.shares) for name in METRICS}
         numbers = msgspec.structs.replace(numbers, by_share=by_share)
     return numbers
 
@@ -145,25 +138,25 @@ def run_and_check(world: World, stop: Callable[[], bool] = bool) -> Outcome:
 
     try:
         failure = _guarded(world, partial(world.run, progress))
-        table = _sorted(world)
-        return msgspec.structs.replace(failure or _verified(world, table, progress), source=table)
+        operations = _sorted(world)
+        return msgspec.structs.replace(failure or _verified(world, operations, progress), source=operations)
     finally:
         world.close()
 
 
-def _verified(world: World, table: Table, progress: Callable[[float], None]) -> Outcome:
+def _verified(world: World, operations: Operations, progress: Callable[[float], None]) -> Outcome:
     checks = [
         *world.verifier.finish(),
-        *_check_clients(world, table),
-        _check_completion(table, world),
+        *_check_clients(world, operations),
+        _check_completion(operations, world),
     ]
     if any(check.verdict == "violated" for check in checks):
         return Outcome(checks, None)
 
-    numbers = _numbers(world, table)
+    numbers = _numbers(world, operations)
     if world.protocol.counts_replies:
         numbers = deepcopy(numbers)  # the run continues, but its measurement is over
-        failure = _guarded(world, lambda: checks.append(settle_and_check(world, table, progress)))
+        failure = _guarded(world, lambda: checks.append(settle_and_check(world, operations, progress)))
         if failure is not None:
             return failure
         if checks[-1].verdict == "violated":
@@ -185,16 +178,19 @@ def _guarded(world: World, simulate: Callable[[], None]) -> Outcome | None:
     return None
 
 
-def _check_clients(world: World, table: Table) -> list[Check]:
+def _check_clients(world: World, operations: Operations) -> list[Check]:
     """Check the chosen commands and the responses against the requests. A violation names its group, if it has one."""
-    checks = [check_requested(world.verifier.chosen(), table), *check_history(table)]
+    checks = [check_requested(world.verifier.chosen(), operations), *check_history(operations)]
     groups = world.groups
     if groups is None or all(check.verdict != "violated" for check in checks):
         return checks
-    owners = [groups.layout.group_of(key) for key in column(table, "key").tolist()]
+
+    import numpy as np
+
+    owners = np.array([groups.layout.group_of(key) for key in operations.key.tolist()])
     for group, part in enumerate(groups.verifier.parts):
-        rows = table[[owner == group for owner in owners]]
-        for check in (check_requested(map(groups.as_issued, part.chosen()), table), *check_history(rows)):
+        rows = operations[owners == group]
+        for check in (check_requested(map(groups.as_issued, part.chosen()), operations), *check_history(rows)):
             if check.verdict == "violated":
                 return [check.with_detail(f"group {group}: " + check.explanation)]
     return checks
@@ -225,25 +221,23 @@ def _is_users_module(name: str, file: str) -> bool:
     return not is_installed and name.partition(".")[0] not in {"consensus_bench", *sys.stdlib_module_names}
 
 
-def _sorted(world: World) -> Table:
+def _sorted(world: World) -> Operations:
     """Sort the operations by arrival time, so that the order does not depend on response times."""
     import numpy as np
 
-    table = world.operations.table()
-    order = np.lexsort((column(table, "sequence"), column(table, "client"), column(table, "due_ns")))
-    ordered: Table = table[order]
+    operations = operations_of(world)
+    order = np.lexsort((operations.sequence, operations.client, operations.due_ns))
+    ordered = operations[order]
     return ordered if world.visible_stores is None else with_staleness(ordered, world.visible_stores.checker.served)
 
 
-def check_requested(chosen: Iterable[Command], table: Table) -> Check:
+def check_requested(chosen: Iterable[Command], operations: Operations) -> Check:
     """Check that every chosen command matches a request in client, sequence number, kind, key and value."""
     import numpy as np
 
-    client = column(table, "client")
-    sequence = column(table, "sequence")
-    ordered = table[np.lexsort((sequence, client))]
-    counts = np.bincount(client)  # sequence numbers start at 1 and have no gaps
-    requested = np.stack([column(ordered, name) for name in ("kind", "key", "value")], axis=1)
+    ordered = operations[np.lexsort((operations.sequence, operations.client))]
+    counts = np.bincount(operations.client)  # sequence numbers start at 1 and have no gaps
+    requested = np.stack([ordered.kind, ordered.key, ordered.value], axis=1)
 
     remaining = iter(chosen)
     compared = 0
@@ -259,7 +253,7 @@ def check_requested(chosen: Iterable[Command], table: Table) -> Check:
             return Check(NON_TRIVIALITY, "violated", compared, detail)
 
 
-def _unrequested(commands: list[Command], requested: Table, counts: Table) -> Command | None:
+def _unrequested(commands: list[Command], requested: Integers, counts: Integers) -> Command | None:
     """Return one of ``commands`` that no client submitted, if there is one.
 
     ``requested`` holds the kind, key and value of each request, ordered by client and sequence number. ``counts`` holds
@@ -285,52 +279,52 @@ def _is_well_formed(command: Command, counts: list[int]) -> bool:
     return known and command.kind in KIND_CODES and type(command.key) is int
 
 
-def check_history(table: Table) -> list[Check]:
+def check_history(operations: Operations) -> list[Check]:
     """Check the client history except for its local reads, which were checked when they were served."""
-    is_local = local_read_column(table, "staleness_ns") != NEVER
+    is_local = operations.is_local_read
     if not is_local.any():
-        return [check_linearizable(table)]
+        return [check_linearizable(operations)]
     return [
-        msgspec.structs.replace(check_linearizable(table[~is_local]), property=LINEARIZABLE_WRITES),
+        msgspec.structs.replace(check_linearizable(operations[~is_local]), property=LINEARIZABLE_WRITES),
         Check(CONSISTENT_PREFIX, "holds", int(is_local.sum()), "local reads return committed, possibly stale values"),
     ]
 
 
-def check_linearizable(table: Table) -> Check:
+def check_linearizable(operations: Operations) -> Check:
     """Check the client history, treating each key as an initially empty register."""
     history = History()
     names = ("client", "key", "kind", "value", "result", "sent_ns", "answered_ns")
-    for start in range(0, len(table), CHUNK):
-        chunk = table[start : start + CHUNK]
-        for client, key, kind, value, result, sent, responded in zip(
-            *(column(chunk, name).tolist() for name in names), strict=True
-        ):
+    for start in range(0, len(operations), CHUNK):
+        chunk = operations[start : start + CHUNK]
+        for client, key, kind, value, result, sent, responded in chunk.tuples(*names):
             history.append(
                 client, key, KINDS[kind], value, None if result == NEVER else result, sent,
                 None if responded == NEVER else responded,
             )  # fmt: skip
     verdict = history.check()
     detail = verdict.detail
-    returned_values = int(((column(table, "kind") != PUT) & (column(table, "answered_ns") != NEVER)).sum())
+    returned_values = int(((operations.kind != PUT) & operations.is_answered).sum())
     if not returned_values and verdict.verdict == "holds":
         detail += "; no operation returns a value, so the check is vacuous"
     return Check(LINEARIZABILITY, verdict.verdict, verdict.checked, detail)
 
 
-def _check_completion(table: Table, world: World) -> Check:
+def _check_completion(operations: Operations, world: World) -> Check:
     """Check that every operation received a response, except those whose clients crashed.
 
     This is not a safety property, but missing responses bias the latency statistics.
     """
     drain_s = world.settings.drain_s
     abandoned = world.population.abandoned()
-    missing = int((column(table, "answered_ns") == NEVER).sum()) - abandoned
+    missing = int((~operations.is_answered).sum()) - abandoned
     exclusion = f" (excluding {abandoned} whose clients crashed)" if abandoned else ""
     if not missing:
         detail = f"all operations completed within {drain_s:g} s of the last arrival{exclusion}"
-        return Check(ANSWERED, "holds", len(table), detail)
-    detail = f"{missing} of {len(table)} operations had no response {drain_s:g} s after the last arrival{exclusion}"
-    return Check(ANSWERED, "not decided", len(table), detail)
+        return Check(ANSWERED, "holds", len(operations), detail)
+    detail = (
+        f"{missing} of {len(operations)} operations had no response {drain_s:g} s after the last arrival{exclusion}"
+    )
+    return Check(ANSWERED, "not decided", len(operations), detail)
 
 
 def _unelected_leaders(world: World) -> list[int]:
@@ -340,14 +334,14 @@ def _unelected_leaders(world: World) -> list[int]:
     return []
 
 
-def _numbers(world: World, table: Table) -> Numbers:
+def _numbers(world: World, operations: Operations) -> Numbers:
     window = window_of(world.settings)
-    throughput_ops = throughput(table, window)
+    throughput_ops = operations.throughput(window)
 
-    by_kind = latencies_by_kind(table, window)
+    by_kind = latencies_by_kind(operations, window)
     commit = by_kind.pop("commit")
     execute = by_kind.pop("execute")
-    queue_growth = backlog(table, window) if world.workload.rate else CLOSED_LOOP
+    queue_growth = backlog(operations, window) if world.workload.rate else CLOSED_LOOP
 
     return Numbers(
         commits=round(throughput_ops * window.seconds),
@@ -355,7 +349,7 @@ def _numbers(world: World, table: Table) -> Numbers:
         commit=commit,
         execute=execute,
         by_kind=by_kind,
-        fast_share=fast_share(measured(table, window)),
+        fast_share=operations.measured(window).fast_share,
         usage=usage_without_stragglers(world),
         facts=dict(sorted(world.facts.items())),
         elections=world.elections,

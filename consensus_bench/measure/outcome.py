@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
@@ -13,6 +13,7 @@ from consensus_bench.measure.metrics.backlog import Backlog
 from consensus_bench.measure.metrics.lag import Lag
 from consensus_bench.measure.metrics.latency import Latencies
 from consensus_bench.measure.metrics.outage import Outage
+from consensus_bench.measure.operations import Operations
 from consensus_bench.measure.repeats import Periods, Term
 from consensus_bench.measure.run import Run
 from consensus_bench.measure.steady_state import Service
@@ -20,9 +21,6 @@ from consensus_bench.measure.windows import FullestWindows
 from consensus_bench.simulation.fault_free_world import Usage
 from consensus_bench.simulation.faults.effects import Diagnosis, Injected
 from consensus_bench.verification import Check
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 CLOSED_LOOP: Final = Backlog(0.0, 0.0, grows=False)
 
@@ -136,12 +134,11 @@ class Outcome(msgspec.Struct, frozen=True):
         return any(check.verdict == "violated" for check in self.checks)
 
     @property
-    def operations(self) -> Table:
+    def operations(self) -> Operations:
         """The client operations. Stored ones are read at each use, so that only those in use take memory."""
         import numpy as np
 
-        table: Table = np.load(self.source) if isinstance(self.source, Path) else self.source
-        return table
+        return Operations(np.load(self.source)) if isinstance(self.source, Path) else self.source
 
 
 Finished: TypeAlias = Sequence[tuple[Run, Outcome]]

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.measure.metrics.backlog import TOLERANCE, backlog
-from consensus_bench.measure.metrics.latency import NS_PER_S, Window
+from consensus_bench.measure.metrics.latency import NS_PER_S
+from consensus_bench.measure.operations import Operations, Window
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
     from consensus_bench.simulation.clock import ProcessGenerator
     from consensus_bench.simulation.world import World
 
@@ -33,11 +33,11 @@ class LoadBeforeFault:
         if any(max(usage[each].cpu, usage[each].network_card) >= _FULL for each in _serving(world)):
             self._full_during = Window(world.warmup_ns, fault_ns)
 
-    def exceeded_capacity(self, table: Table) -> bool:
+    def exceeded_capacity(self, operations: Operations) -> bool:
         """Whether a CPU or NIC was full from the warm-up to the fault, and operations piled up."""
         if self._full_during is None:
             return False
-        rates = backlog(table, self._full_during)
+        rates = backlog(operations, self._full_during)
         return rates.completed_ops < (1 - TOLERANCE) * rates.arrived_ops
 
 

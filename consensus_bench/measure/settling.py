@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from consensus_bench.contract import Command, ns
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import Operations
 from consensus_bench.simulation.faults.causes import has_healthy_quorum
 from consensus_bench.simulation.operations import KINDS, NEVER
 from consensus_bench.simulation.process_loading import reporting_errors
@@ -15,9 +15,6 @@ from consensus_bench.simulation.world_state import SECOND_NS
 from consensus_bench.verification import Check
 from consensus_bench.verification.acknowledged import Attempted, check_acknowledged
 
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
-
 _POLL_NS: Final = SECOND_NS
 _LEAST_PATIENCE_NS: Final = 20 * SECOND_NS
 _PATIENCE_TIMEOUTS: Final = 10
@@ -25,12 +22,12 @@ _MAX_ROUNDS: Final = 5
 """A cluster that is still disturbed after this many periods of patience leaves the check undecided."""
 
 
-def settle_and_check(world: World, table: Table, progress: Callable[[float], None]) -> Check:
+def settle_and_check(world: World, operations: Operations, progress: Callable[[float], None]) -> Check:
     """Run ``world`` without load and gray faults until every acknowledged write is committed.
 
     A missing write is a violation once a healthy quorum has gone without a new write for a period of patience.
     """
-    operations = _attempted(table)
+    attempted = _attempted(operations)
     timeout_ns = ns(max(world.options.longest_timeout_ms(), world.options.retry_ms))
     patience_ns = max(_LEAST_PATIENCE_NS, _PATIENCE_TIMEOUTS * timeout_ns)
     calm_since_ns = grown_ns = world.env.now
@@ -42,7 +39,7 @@ def settle_and_check(world: World, table: Table, progress: Callable[[float], Non
             committed = len(order)
         if not has_healthy_quorum(world, world.injector, max(0, world.env.now - _POLL_NS)):
             calm_since_ns = world.env.now
-        check = check_acknowledged(order, operations, is_final=world.env.now >= calm_since_ns + patience_ns)
+        check = check_acknowledged(order, attempted, is_final=world.env.now >= calm_since_ns + patience_ns)
         if check.verdict != "not decided":
             return check
         if world.env.now >= grown_ns + _MAX_ROUNDS * patience_ns:
@@ -55,9 +52,8 @@ def settle_and_check(world: World, table: Table, progress: Callable[[float], Non
         world.verifier.check_durable()
 
 
-def _attempted(table: Table) -> list[Attempted]:
+def _attempted(operations: Operations) -> list[Attempted]:
     names = ("client", "sequence", "kind", "key", "value", "sent_ns", "answered_ns", "result")
-    rows = zip(*(column(table, name).tolist() for name in names), strict=True)
     return [
         Attempted(
             Command(client, sequence, KINDS[kind], key, 0 if value == NEVER else value),
@@ -65,5 +61,5 @@ def _attempted(table: Table) -> list[Attempted]:
             None if answered == NEVER else answered,
             None if result == NEVER else result,
         )
-        for client, sequence, kind, key, value, sent, answered, result in rows
+        for client, sequence, kind, key, value, sent, answered, result in operations.tuples(*names)
     ]

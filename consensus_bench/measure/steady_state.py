@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.measure.metrics.intervals import quantile
-from consensus_bench.measure.metrics.latency import Window, column, due_within, latencies_ns
+from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.measure.run import LeadIn
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.fault_free_world import Usage
-from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 _MAX_UNANSWERED: Final = 0.05
 """A site is served if at most this share of its operations gets no response."""
@@ -46,18 +42,18 @@ def lead_into_load(world: World, lead_in: LeadIn) -> ProcessGenerator:
         arrivals.set_speed(len(sites) / sum(loads[each] for each in active))
 
 
-def service(table: Table, window: Window) -> Service:
+def service(operations: Operations, window: Window) -> Service:
     """Sort the client sites by whether the operations that they issued in ``window`` got responses."""
-    rows = table[due_within(table, window)]
-    site = column(rows, "site")
-    is_unanswered = column(rows, "answered_ns") == NEVER
+    rows = operations.due_in(window)
+    site = rows.site
+    is_unanswered = ~rows.is_answered
     sites = sorted(set(site.tolist()))
     unserved = tuple(each for each in sites if is_unanswered[site == each].mean() > _MAX_UNANSWERED)
     served = tuple(each for each in sites if each not in unserved)
     if not served:
         return Service(served, unserved)
 
-    times_ns = latencies_ns(rows[~is_unanswered], "execute")
+    times_ns = rows[~is_unanswered].latency_ns
     return Service(served, unserved, quantile(sorted(times_ns.tolist()), 0.95) / 1e6)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from statistics import fmean, median_low
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 import numpy as np
@@ -20,18 +20,15 @@ from consensus_bench.measure.impact import ALL
 from consensus_bench.measure.metrics import latency
 from consensus_bench.measure.metrics.availability import response_gaps
 from consensus_bench.measure.metrics.downtime import downtime_of
-from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, window_of
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.measure.metrics.weighted import WEIGHTED, weighted_over_runs
+from consensus_bench.measure.operations import Operations, Window, window_of
 from consensus_bench.measure.outcome import FaultImpact, Outcome
 from consensus_bench.measure.run import Stopped
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.reproduce.cases import Task
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.simulation.operations import KIND_CODES
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 MAX_OUTAGE_NS: Final = NS_PER_S
 """A run counts as available if every outage in its measured interval is shorter. A longer one is a stall."""
@@ -76,43 +73,46 @@ def _compare(task: Task, setup: Setup, stop: Callable[[], bool]) -> dict[str, fl
     window = window_of(runs[0].settings)
     values = {}
     for quantity, (name, site) in task.quantities.items():
-        selected = tables if site is None else [table[column(table, "site") == site] for table in tables]
+        selected = tables if site is None else [operations.at_site(site) for operations in tables]
         if name in WEIGHTED and site is None:
-            values[quantity] = weighted_over_runs([(table, window) for table in tables], setup.shares).get(name)
+            values[quantity] = weighted_over_runs([(operations, window) for operations in tables], setup.shares).get(
+                name
+            )
         else:
             values[quantity] = _from_operations(name, selected, window, task.operations_per_client)
     return values
 
 
-def _from_operations(name: str, tables: list[Table], window: Window, per_client: int) -> float | None:
+def _from_operations(name: str, tables: list[Operations], window: Window, per_client: int) -> float | None:
     """Compute the measure ``name`` from ``tables``, which hold the operations of one seed each.
 
     If ``per_client`` is not 0, latency and the fast-path share count only that many initial operations of each client.
     """
     if name == "throughput_ops":
-        return fmean(latency.throughput(table, window) for table in tables)
+        return fmean(operations.throughput(window) for operations in tables)
     if name == "available":
-        return float(median_low(_is_available(table, window) for table in tables))
+        return float(median_low(_is_available(operations, window) for operations in tables))
     if per_client:
-        tables = [table[column(table, "sequence") <= per_client] for table in tables]
-        if any(len(table) < per_client * len(np.unique(column(table, "client"))) for table in tables):
+        tables = [operations[operations.sequence <= per_client] for operations in tables]
+        if any(len(operations) < per_client * len(np.unique(operations.client)) for operations in tables):
             return None  # the run ended before the slowest client had issued ``per_client`` operations
     if name == "fast_path_percent":
-        share = latency.fast_share(latency.measured(np.concatenate(tables), window))
+        share = Operations.joined(tables).measured(window).fast_share
         return None if share is None else 100 * share
     subject, _, statistic = name.partition("_")
     if subject in ("read", "write"):
-        tables = [table[(column(table, "kind") == KIND_CODES["get"]) == (subject == "read")] for table in tables]
+        tables = [operations.of_kind(subject) for operations in tables]
     samples = [
-        latency.latency_samples(table, window, "commit" if subject == "commit" else "execute") for table in tables
+        latency.latency_samples(operations, window, "commit" if subject == "commit" else "execute")
+        for operations in tables
     ]
     value: float | None = getattr(latency.summarise(latency.pooled(samples)), statistic)
     return value
 
 
-def _is_available(table: Table, window: Window) -> bool:
-    begin, end = response_gaps(table, window)
-    return latency.throughput(table, window) > 0 and bool((end - begin < MAX_OUTAGE_NS).all())
+def _is_available(operations: Operations, window: Window) -> bool:
+    begin, end = response_gaps(operations, window)
+    return operations.throughput(window) > 0 and bool((end - begin < MAX_OUTAGE_NS).all())
 
 
 def _failover(task: Task, setup: Setup, stop: Callable[[], bool]) -> dict[str, float | None]:

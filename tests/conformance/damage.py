@@ -12,6 +12,7 @@ from typing import Any
 from fault_worlds import MATRIX, loaded
 from worlds import geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
@@ -44,5 +45,5 @@ def damaged(protocol: str, damage: list[str], **settings: Any) -> World:
 
 def resumes_service(world: World) -> bool:
     """Whether all operations completed, more than 30 of them after second 10, when all faults have ended."""
-    response_ns = world.operations.column("answered_ns")
+    response_ns = operations_of(world).answered_ns
     return bool((response_ns > 0).all() and (response_ns > 10 * SECOND_NS).sum() > 30)

@@ -1,8 +1,8 @@
-"""Tables of client operations, written down in milliseconds."""
+"""Tables of client operations, written down by hand, mostly in milliseconds."""
 
 import numpy as np
 
-from consensus_bench.measure.metrics.latency import Window
+from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
 MS = 1_000_000
@@ -13,16 +13,24 @@ def window(start_ms, end_ms, **fields):
     return Window(round(start_ms * MS), round(end_ms * MS), **fields)
 
 
+def from_columns(count, **columns):
+    """Times are in ns. The columns that are not given are 0, and no client gives up."""
+    return Operations.from_columns(count, **dict.fromkeys(COLUMNS, 0) | {"given_up_ns": NEVER} | columns)
+
+
+def from_rows(rows):
+    """Like ``from_columns``, for one mapping per operation. All have the same keys."""
+    names = rows[0] if rows else ()
+    return from_columns(len(rows), **{name: [row[name] for row in rows] for name in names})
+
+
 def operations(due, answered, committed=None, given_up=None, **columns):
     """Writes, unless ``kind`` is given. A time of None never comes; by default, the commit is the response."""
     times = {"due": due, "committed": answered if committed is None else committed, "given_up": given_up}
     for name, ms in (times | {"executed": answered, "answered": answered}).items():
         columns[f"{name}_ns"] = np.nan_to_num(np.round(np.array(ms, float) * MS), nan=NEVER)
 
-    table = np.zeros((len(due), len(COLUMNS)), np.int64)
-    for name, values in ({"kind": PUT, "attempts": 1} | columns).items():
-        table[:, COLUMNS.index(name)] = values
-    return table
+    return from_columns(len(due), **{"kind": PUT, "attempts": 1} | columns)
 
 
 def every(step_ms, start_ms, end_ms, latency_ms=None, **columns):
@@ -32,4 +40,4 @@ def every(step_ms, start_ms, end_ms, latency_ms=None, **columns):
 
 
 def joined(*tables):
-    return np.concatenate(tables)
+    return Operations.joined(tables)

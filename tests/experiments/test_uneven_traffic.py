@@ -22,7 +22,6 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.manifest import manifest_settings
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.run import LeadIn
 from consensus_bench.measure.steady_state import lead_into_load
 from consensus_bench.report.common.setup.conditions import run_lines
@@ -54,7 +53,7 @@ def settings_of(data: dict[str, Any], sweep_rate: float = 0) -> Settings:
 
 def sent(world: World) -> list[int]:
     table = run_and_check(world).operations
-    return [*np.bincount(column(table, "site"), minlength=3)]
+    return [*np.bincount(table.site, minlength=3)]
 
 
 def poisson(total: float, shares: tuple[float, ...]) -> list[Any]:

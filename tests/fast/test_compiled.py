@@ -86,7 +86,7 @@ for protocol in "docs/examples/swift_raft.py:SwiftRaft", spec("RepliesAndForgets
     workload = Workload(clients=2, think_ms=30.0, conflict=30.0, reads=0.3 if "Swift" in protocol else 0.0)
     run = world(protocol, duration_s=4.0, faults=tuple(map(parse_fault, lines)), workload=workload)
     result = run_and_check(run)
-    print(sha256(bytes(result.operations) + repr(result.numbers).encode()).hexdigest(), result.checks[-1].verdict)
+    print(sha256(bytes(result.operations.array) + repr(result.numbers).encode()).hexdigest(), result.checks[-1].verdict)
 """
 
 PROCESS = """

@@ -9,6 +9,7 @@ import pytest
 from fault_worlds import loaded
 from worlds import geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.workload import Workload
 
 NEAR_AND_FAR = [[0, 12, 90], [12, 0, 100], [90, 100, 0]]
@@ -32,10 +33,10 @@ def late_operations(protocol, options, fault, seed, route="nearest"):
         workload=Workload(rate=150, conflict=30.0, reads=0.3), duration_s=2.5, warmup_s=0, client_timeout_ms=6000.0,
     )  # fmt: skip
     world.run()
-    column = world.operations.column
-    survives = column("site") != 0
+    operations = operations_of(world)
+    survives = operations.site != 0
     assert survives.sum() > 200
-    return ((column("attempts") > 1) | (column("answered_ns") <= 0))[survives].sum()
+    return (operations.is_retried | (operations.answered_ns <= 0))[survives].sum()
 
 
 def test_a_candidate_responds_for_the_commands_that_it_learns_in_its_election():

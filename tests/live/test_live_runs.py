@@ -29,13 +29,12 @@ from consensus_bench.live.scenario import prepare_live
 from consensus_bench.live.timing import Clock, DelayLine, Delays, Tasks, until
 from consensus_bench.live.wire import COORDINATOR, LOOPBACK
 from consensus_bench.measure.execution import ANSWERED, LINEARIZABILITY, NO_ERROR
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.metrics.staleness import (
     StalenessSummary,
     staleness_cells,
     staleness_samples,
 )
-from consensus_bench.simulation.operations import KIND_CODES, NEVER
+from consensus_bench.simulation.operations import NEVER
 from consensus_bench.verification.local_reads import CONSISTENT_PREFIX
 
 MS = 1_000_000
@@ -48,7 +47,7 @@ def verdicts(result):
 
 
 def completed_writes(table):
-    return table[(column(table, "answered_ns") != NEVER) & (column(table, "kind") != KIND_CODES["get"])]
+    return table[table.is_answered & table.is_write]
 
 
 @pytest.mark.xslow
@@ -62,8 +61,8 @@ def test_writes_are_linearizable_and_take_a_round_trip(protocol, monkeypatch):
     table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
     writes = completed_writes(table)
-    assert (column(writes, "answered_ns") - column(writes, "sent_ns")).min() >= 20 * MS
-    assert (column(table, "result") != NEVER).any()
+    assert (writes.answered_ns - writes.sent_ns).min() >= 20 * MS
+    assert (table.result != NEVER).any()
     assert [member for _, member in result.numbers.elections[:1]] == ([] if protocol == "epaxos" else [1])
 
 
@@ -74,7 +73,7 @@ def test_local_reads_are_checked_and_have_a_staleness():
     table = result.operations
     assert set(verdicts(result).values()) == {"holds"} and CONSISTENT_PREFIX in verdicts(result)
     staleness = StalenessSummary(*staleness_cells([staleness_samples(table)]).values())
-    assert staleness.count == (column(table, "kind") == KIND_CODES["get"]).sum()
+    assert staleness.count == table.is_read.sum()
     assert staleness.max_ms > 0 and staleness.outdated_share > 0
 
 
@@ -105,8 +104,8 @@ def test_cluster_recovers_from_its_logs(protocol):
     table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
     (crash,) = result.numbers.faults
-    assert column(table, "answered_ns").max() > crash.end_ns
-    assert protocol == "etcd" or (column(table, "given_up_ns") == NEVER).all()
+    assert table.answered_ns.max() > crash.end_ns
+    assert protocol == "etcd" or (~table.is_given_up).all()
 
 
 @pytest.mark.slow
@@ -122,8 +121,8 @@ def test_another_leader_takes_over(protocol, fault):
     elected_ns, leader = run.elections[-1]
     assert elected_ns > run.fault_log[0].start_ns
     assert run.cluster.sites[leader] not in run.fault_log[0].target
-    assert (column(table, "given_up_ns") != NEVER).any() == (protocol == "etcd")
-    assert len(set(column(table, "value"))) == len(table)
+    assert table.is_given_up.any() == (protocol == "etcd")
+    assert len(set(table.value)) == len(table)
 
 
 @pytest.mark.parametrize(
@@ -163,7 +162,7 @@ def test_user_protocol_survives_a_crash_of_its_only_copy():
     table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
     assert [fault.target for fault in result.numbers.faults] == ["us-east-1a"]
-    assert column(table, "attempts").max() == 2
+    assert table.attempts.max() == 2
 
 
 @pytest.mark.slow
@@ -176,8 +175,8 @@ def test_one_way_cut_and_site_crash_affect_only_their_sites():
     result = run.measure()
     table = result.operations
     assert verdicts(result)[ANSWERED] == "not decided"
-    assert set(column(completed_writes(table), "site")) == {0, 2}
-    assert column(table, "due_ns")[column(table, "site") == 2].max() < run.fault_log[1].start_ns
+    assert set(completed_writes(table).site) == {0, 2}
+    assert table.due_ns[table.site == 2].max() < run.fault_log[1].start_ns
 
 
 @pytest.mark.xslow
@@ -292,7 +291,7 @@ def test_a_short_partition_needs_no_retry(cut):
     result = live_run("raft", faults=faults, duration=1.0, client_timeout_ms=10_000).measure()
     table = result.operations
     assert set(verdicts(result).values()) == {"holds"}
-    assert set(column(table, "attempts")) == {1}
+    assert set(table.attempts) == {1}
 
 
 @needs_etcd

@@ -9,7 +9,6 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.live.etcd import disk
 from consensus_bench.live.etcd.binary import find_etcd, option_flags
 from consensus_bench.live.scenario import prepare_live
-from consensus_bench.measure.metrics.latency import column
 
 STALL = {"faults": ["disk-stall-leader"]}
 TIMEOUTS = {"*": {"heartbeat_ms": 50, "election_timeout_ms": [500, 1000]}}
@@ -47,7 +46,7 @@ def test_no_write_completes_while_all_disks_stall_even_across_a_restart():
     result = run.measure()
     table = result.operations
     stall = run.fault_log[0]
-    answered = column(table, "answered_ns")[column(table, "due_ns") > stall.start_ns]
+    answered = table.answered_ns[table.due_ns > stall.start_ns]
     assert not result.violated and (answered > stall.end_ns).any()
     assert not ((answered > stall.start_ns) & (answered < stall.end_ns)).any()
 

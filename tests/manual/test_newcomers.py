@@ -25,7 +25,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.folder import latency_tables as tables
 from consensus_bench.measure.metrics.availability import SITE_METRICS, SiteMetric, mean
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols import toolkit
 from consensus_bench.report.common.setup.fault_names import describe_fault
 from consensus_bench.report.compare.page.latency import latency_section
@@ -107,7 +107,7 @@ def test_the_guides_test_of_a_recovery_passes():
 
 
 def test_a_registered_metric_appears_in_the_report_of_an_older_run(monkeypatch):
-    metric = SiteMetric(lambda run: float((column(run.table, "attempts") > 1).mean()), mean, "retried", "Retries.")
+    metric = SiteMetric(lambda run: float(run.operations.is_retried.mean()), mean, "retried", "Retries.")
     monkeypatch.setitem(SITE_METRICS, "retried_share", metric)
     monkeypatch.setattr(tables, "SUMMARY", (*tables.SUMMARY, "retried_share"))  # derived at import
     section = latency_section(consensus_bench.load(ROOT / "tests/report/older/compare"))
@@ -167,7 +167,7 @@ def test_a_fault_that_changes_the_machines_bandwidth_has_an_effect(value, noisy_
     world = loaded("raft", ["noisy-neighbour:leader@0.6"], duration_s=1.4)
     world.start_processes()
     world.env.run(until=1_400_000_000)
-    assert 500e6 < column(world.operations.table(), "answered_ns").max() < 1000e6
+    assert 500e6 < operations_of(world).answered_ns.max() < 1000e6
 
 
 def test_the_table_of_commands_is_complete_and_its_paths_exist():

@@ -5,7 +5,6 @@ from __future__ import annotations
 import numpy as np
 
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import make_scenario
@@ -45,7 +44,7 @@ class Run:
 
     def worst_ms(self, *sites, since=6.8):
         """The longest latency of the operations that ``sites`` start after ``since`` seconds."""
-        due, answered = column(self.table, "due_ns"), column(self.table, "answered_ns")
-        chosen = np.isin(column(self.table, "site"), [self.sites.index(site) for site in sites]) & (due > since * 1e9)
+        due, answered = self.table.due_ns, self.table.answered_ns
+        chosen = np.isin(self.table.site, [self.sites.index(site) for site in sites]) & (due > since * 1e9)
         assert (answered[chosen] >= 0).all()
         return (answered - due)[chosen].max() / 1e6

@@ -9,7 +9,6 @@ from worlds import MS
 
 from consensus_bench.contract import Command
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 
 
 def large(client, key=None, size=500_000):
@@ -20,7 +19,7 @@ def latencies_ms(world, after_s=0):
     result = run_and_check(world)
     operations = result.operations
     assert [check for check in result.checks if check.verdict == "violated"] == []
-    due, responded = column(operations, "due_ns"), column(operations, "answered_ns")
+    due, responded = operations.due_ns, operations.answered_ns
     assert (responded >= 0).all()
     return (responded - due)[due >= after_s * 1e9] / MS
 

@@ -4,7 +4,6 @@ import pytest
 from fault_worlds import loaded
 
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.workload import Workload
 
 REMOVAL = "change-members:leader@1,members=p1+p2+p3+p4"
@@ -37,4 +36,4 @@ def test_every_request_completes_and_is_linearizable(change, fault):
     result = run_and_check(world)
     table = result.operations
     assert {check.verdict for check in result.checks} == {"holds"}
-    assert column(table, "answered_ns").min() > 0
+    assert table.answered_ns.min() > 0

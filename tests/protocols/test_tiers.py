@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from consensus_bench.contract.registry import find_protocol
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
@@ -60,7 +61,7 @@ def failover(protocol):
     )
     world = World(settings)
     world.run()
-    return world.elections, bytes(world.operations.table())
+    return world.elections, bytes(operations_of(world).array)
 
 
 @pytest.mark.parametrize(

@@ -11,6 +11,7 @@ from checking_helpers import slow_except
 from fault_worlds import MATRIX, PROTOCOLS, loaded
 from worlds import MS, geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
@@ -44,7 +45,7 @@ def on_slow_links(protocol: str, faults: list[str], rate: int, **settings: Any) 
 )
 def test_catch_up_that_no_quorum_needs_does_not_delay_clients(protocol: str, link: list[str]) -> None:
     world, queue_ms = on_slow_links(protocol, ["crash:p4@1+6", *link], 30, duration_s=20.0)
-    latency_ns = world.operations.column("answered_ns") - world.operations.column("due_ns")
+    latency_ns = operations_of(world).latency_ns
     assert 0 < latency_ns.min() <= latency_ns.max() < 100 * MS
     assert 150 < queue_ms < 800
     assert len(world.machines[4].context._store) > len(latency_ns) - 10
@@ -61,7 +62,7 @@ def test_saturated_links_hold_back_clients(protocol: str, faults: list[str], lim
     """The links carry about 120 writes per second."""
     world, queue_ms = on_slow_links(protocol, faults, 250, duration_s=8.0, drain_s=0.0, client_timeout_ms=60_000.0)
     assert queue_ms < limit_ms
-    assert (world.operations.column("answered_ns") > 4 * SECOND_NS).sum() > 4 * 55
+    assert (operations_of(world).answered_ns > 4 * SECOND_NS).sum() > 4 * 55
 
 
 @pytest.mark.slow
@@ -76,7 +77,7 @@ def test_a_long_queue_does_not_delay_the_first_response_of_a_new_leader(
         workload=Workload(rate=10, size=1_000_000, conflict=0), client_timeout_ms=60_000.0,
     )  # fmt: skip
     world.run()
-    answered_ns = world.operations.column("answered_ns")
+    answered_ns = operations_of(world).answered_ns
     _, (elected_ns, _) = world.elections
     assert answered_ns.min() > 0
     assert np.min(answered_ns[answered_ns > elected_ns]) - elected_ns < 600 * MS

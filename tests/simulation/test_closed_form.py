@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from worlds import NS_PER_MS, geography_of, quorum_ms, round_trip_ms
 
 from consensus_bench.inputs.latency.loading import load_topology, topology_names
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
@@ -48,11 +49,11 @@ def medians_ms(protocol: str, geography: Geography, leader: int | None) -> list[
     )  # fmt: skip
     world.run()
     world.close()
-    column = world.operations.column
-    latency = column("answered_ns") - (column("executed_ns") - column("committed_ns")) - column("due_ns")
-    measured = (column("due_ns") > world.warmup_ns) & (column("answered_ns") > 0)
+    operations = operations_of(world)
+    latency = operations.answered_ns - operations.execution_delay_ns - operations.due_ns
+    measured = (operations.due_ns > world.warmup_ns) & (operations.answered_ns > 0)
     sites = range(len(geography.clients))
-    return [float(np.median(latency[measured & (column("site") == i)])) / NS_PER_MS for i in sites]
+    return [float(np.median(latency[measured & (operations.site == i)])) / NS_PER_MS for i in sites]
 
 
 def leader_ms(g: Geography, client: int, leader: int) -> float:

@@ -11,6 +11,7 @@ from checking_helpers import slow_except
 from worlds import MS, Ping, Toy, toy_world, uniform
 
 from consensus_bench.contract import NOOP, Command, Context, Message
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
@@ -148,7 +149,7 @@ def run_open_loop(protocol: str, profile: Profile, rate: float, size: int, **opt
     world.run()
     world.close()
     assert not [at for at, _ in world.suspicions if at > 1000 * MS]
-    sites = world.operations.column("site")[world.operations.column("answered_ns") > 1000 * MS]
+    sites = operations_of(world).site[operations_of(world).answered_ns > 1000 * MS]
     busiest = max(max(u.cpu, u.network_card, u.link, u.disk_bandwidth) for u in world.usage())
     return [(sites == site).sum() / 3 for site in range(3)], busiest
 

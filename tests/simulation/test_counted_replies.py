@@ -8,7 +8,6 @@ from worlds import MS, geography, uniform
 
 from consensus_bench.contract import ClientDelays
 from consensus_bench.measure.execution import NO_ERROR, run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import NO_JITTER, Geography
 from consensus_bench.simulation.process_loading import ProcessError
@@ -42,9 +41,9 @@ def run(*arguments, **changes):
 @pytest.mark.parametrize("route", ["nearest", "leader", "direct"])
 def test_the_client_waits_for_exactly_the_replies_that_it_needs_on_every_route(route):
     _, verdicts, table = run("DirectAcks", where=REMOTE, route=route)
-    table = table[column(table, "sent_ns") > 300 * MS]
-    latencies = column(table, "answered_ns") - column(table, "sent_ns")
-    assert {*zip(column(table, "site").tolist(), latencies.tolist(), strict=True)} == {(0, 40 * MS), (1, 65 * MS)}
+    table = table[table.sent_ns > 300 * MS]
+    latencies = table.answered_ns - table.sent_ns
+    assert {*zip(table.site.tolist(), latencies.tolist(), strict=True)} == {(0, 40 * MS), (1, 65 * MS)}
     assert set(verdicts.values()) == {"holds"} and ACKNOWLEDGED in verdicts
 
 
@@ -113,7 +112,7 @@ def test_a_write_is_missed_even_if_other_operations_never_complete():
 
 def test_settling_commits_late_writes_and_leaves_the_measurement_alone():
     _, _, undisturbed = run("DirectAcks")
-    response_ns = column(undisturbed, "answered_ns")[column(undisturbed, "site") == 1][-3]
+    response_ns = undisturbed.answered_ns[undisturbed.site == 1][-3]
     world = build("DirectAcks", f"crash:p0@{response_ns // MS + 1}ms", drain_s=0.0)  # before the leader commits it
     result = run_and_check(world)
     table = result.operations

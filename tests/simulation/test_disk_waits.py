@@ -8,6 +8,7 @@ from checking_helpers import slow
 from fault_worlds import loaded
 from worlds import MS, geography, world
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.network import NO_JITTER, Transmitter
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
@@ -23,7 +24,7 @@ def mean_ms(protocol, workload, options, **costs):
         profile=Profile("test", "test", fsync_ms=FSYNC_MS, **costs), duration_s=1.2, warmup_s=0,
     )  # fmt: skip
     run.run()
-    due, answered = map(run.operations.column, ("due_ns", "answered_ns"))
+    due, answered = operations_of(run).due_ns, operations_of(run).answered_ns
     return np.mean((answered - due)[(due > 200 * MS) & (answered < 1200 * MS)]) / MS
 
 
@@ -55,7 +56,7 @@ def test_an_etcd_follower_responds_after_its_fsync_in_progress(after_sync, expec
         options={"forward_after_sync": after_sync, "sync_in_loop": False}, route="nearest",
     )  # fmt: skip
     run.run()
-    assert np.median(run.operations.column("answered_ns") - run.operations.column("due_ns")) == expected_ms * MS
+    assert np.median(operations_of(run).latency_ns) == expected_ms * MS
 
 
 @pytest.mark.parametrize(("last_votes", "fsyncs"), [(True, 2), (False, 3)])

@@ -12,6 +12,7 @@ from worlds import geography
 from consensus_bench.contract import Command
 from consensus_bench.live.clients import Clients
 from consensus_bench.live.wire import Response
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.fallbacks import Fallbacks
 from consensus_bench.simulation.workload import Workload
 
@@ -83,9 +84,9 @@ def attempts_and_contacts(protocol, faults, **changes):
     workload = Workload(clients=1, conflict=0.0, think_ms=50.0)
     world = loaded(protocol, faults, **{"workload": workload, **settings, **changes})
     world.run()
-    column = world.operations.column
+    operations = operations_of(world)
     sessions = [session for client in world.population.clients for session in client.sessions or [client]]
-    return list(column("attempts")[column("due_ns") > 4e9]), {s.contacts[s.contact] for s in sessions}
+    return list(operations.attempts[operations.due_ns > 4e9]), {s.contacts[s.contact] for s in sessions}
 
 
 def test_a_client_leaves_the_far_replica_to_which_an_election_drove_it() -> None:

@@ -10,7 +10,6 @@ from checking_helpers import slow_except
 from group_runs import MINI_RAFT, NINE, random_run, run, setup_of, unsettled
 
 from consensus_bench.contract import ConfigError, Context
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.scenario.bounds import bounds
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan_run
@@ -91,11 +90,9 @@ def test_every_latency_equals_the_closed_form(leaders, protocol, route, placemen
     keys = {"profile": "zero", "jitter": "none", "duration": 2.5, "rate": 100, "locality": 60}
     setup, world, _, table = run(f"{protocol}+groups", options, sites=sites, route=route, **keys)
     layout, geography = world.groups.layout, setup.geography
-    rows = table[column(table, "due_ns") > 1e9]
-    assert len({layout.group_of(key) for key in column(rows, "key").tolist()}) == 7
-    for site, key, due, answered in zip(
-        *(column(rows, c).tolist() for c in ("site", "key", "due_ns", "answered_ns")), strict=True
-    ):
+    rows = table[table.due_ns > 1e9]
+    assert len({layout.group_of(key) for key in rows.key.tolist()}) == 7
+    for site, key, due, answered in rows.tuples("site", "key", "due_ns", "answered_ns"):
         group = layout.group_of(key)
         members, leader = (
             [geography.replicas[m] for m in layout.members[group]],
@@ -110,10 +107,10 @@ def test_every_latency_equals_the_closed_form(leaders, protocol, route, placemen
 def test_the_reported_closed_form_is_the_mean_over_groups(options):
     keys = {"profile": "zero", "jitter": "none", "duration": 2.5, "rate": 1000, "locality": 70, "conflict": 20}
     setup, _, _, table = run("raft+groups", {"groups": 5, **options}, **keys)
-    rows = table[column(table, "due_ns") > 1e9]
-    latency_ms = (column(rows, "answered_ns") - column(rows, "due_ns")) / 1e6
+    rows = table[table.due_ns > 1e9]
+    latency_ms = rows.latency_ns / 1e6
     for site, bound in enumerate(bounds(setup)):
-        own = latency_ms[column(rows, "site") == site]
+        own = latency_ms[rows.site == site]
         assert own.mean() == pytest.approx(bound.bound_ms, abs=4 * own.std() / len(own) ** 0.5)
         assert own.min() >= bound.floor_ms - 1e-3
 
@@ -155,14 +152,14 @@ def test_every_protocol_receives_the_same_operations():
     keys = {"duration": 2, "rate": 300, "workload": {"preset": "zipf", "locality": 80, "reads": 0.3}}
     plain, grouped = run("epaxos", **keys).table, run("raft+groups", {"leaders": "home", "groups": 5}, **keys).table
     for name in ("site", "client", "sequence", "key", "kind", "value", "due_ns"):
-        assert column(plain, name).tolist() == column(grouped, name).tolist()
-    assert np.mean(column(plain, "key") % 5 == column(plain, "site")) == pytest.approx(0.8, abs=0.06)
+        assert getattr(plain, name).tolist() == getattr(grouped, name).tolist()
+    assert np.mean(plain.key % 5 == plain.site) == pytest.approx(0.8, abs=0.06)
 
 
 def test_private_keys_do_not_pin_a_client_to_a_group():
     _, world, _, table = run("raft+groups", {"groups": 5}, duration=4, clients=1, conflict=0)
     for client in range(5):
-        keys = column(table, "key")[column(table, "client") == client].tolist()
+        keys = table.key[table.client == client].tolist()
         assert len({world.groups.layout.group_of(key) for key in keys}) >= 4
 
 
@@ -196,9 +193,9 @@ def test_no_group_returns_to_a_drained_machine():
 def test_a_client_times_out_once_for_a_crashed_machine():
     keys = {"duration": 12, "clients": 1, "faults": ["crash:eu-west-1@2"], "client_timeout_ms": 4000}
     table = run("raft+groups", {"groups": 10}, **keys).table
-    at_crashed_site = table[column(table, "site") == 2]
-    assert (column(at_crashed_site, "attempts") > 1).sum() == 1
-    assert (column(at_crashed_site, "due_ns") > 6e9).sum() > 8
+    at_crashed_site = table.at_site(2)
+    assert at_crashed_site.is_retried.sum() == 1
+    assert (at_crashed_site.due_ns > 6e9).sum() > 8
 
 
 @slow

@@ -11,6 +11,7 @@ from checking_helpers import slow
 from worlds import MS, Ping, Toy, geography, toy_world, uniform
 
 from consensus_bench.contract import Context
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.network import PERSISTENCE_S, TICK_BITS, TICKS, Jitter
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
@@ -33,9 +34,9 @@ def run(protocol: str, clients: int, jitter: Jitter, seconds: float = 30.0) -> W
 
 
 def quantiles_ms(world: World, site: int) -> Any:
-    column = world.operations.column
-    at_site = (column("site") == site) & (column("due_ns") > world.warmup_ns)
-    return np.quantile((column("answered_ns") - column("due_ns"))[at_site], [0.1, 0.5, 0.9]) / MS
+    operations = operations_of(world)
+    at_site = (operations.site == site) & (operations.due_ns > world.warmup_ns)
+    return np.quantile(operations.latency_ns[at_site], [0.1, 0.5, 0.9]) / MS
 
 
 @pytest.mark.parametrize("protocol", ["raft", "epaxos"])

@@ -15,6 +15,7 @@ from checking_helpers import diagonal, slow, slow_except
 from fault_worlds import PROTOCOLS, latencies_ms, loaded
 from worlds import MS, geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.contents import commands_in
 from consensus_bench.simulation.hot_path import SimulatorContext
@@ -72,7 +73,7 @@ def run(
 
     world.env.spawn(watch())
     world.run()
-    answered_ns, due_ns = world.operations.column("answered_ns"), world.operations.column("due_ns")
+    answered_ns, due_ns = operations_of(world).answered_ns, operations_of(world).due_ns
     late = answered_ns > seconds / 2 * SECOND_NS
     median_ms = float(np.median((answered_ns - due_ns)[late])) / MS
     return Outcome(world, late.sum() / (seconds / 2), median_ms, max(queues) / MS)
@@ -182,7 +183,7 @@ def test_epaxos_works_off_the_backlog_of_an_outage_at_the_speed_of_its_network(
     rtts_ms = (0, 60, 70, 150, 200, 120, 90)[:replicas]
     world = build("epaxos", rtts_ms, workload, costs, [f"crash:{down}@3+24"], duration_s=50.0)
     world.run()
-    answered_s, due_s = (world.operations.column(name) / SECOND_NS for name in ("answered_ns", "due_ns"))
+    answered_s, due_s = (getattr(operations_of(world), name) / SECOND_NS for name in ("answered_ns", "due_ns"))
     assert answered_s.min() > 0
     assert answered_s[answered_s > 27].min() < 29
     assert answered_s[due_s < 27].max() < 27 + 18
@@ -342,7 +343,7 @@ def test_a_fault_in_mid_stream_stops_neither_the_quorum_nor_the_catch_up(protoco
 def test_only_raft_pauses_if_the_quorum_needs_a_lagging_follower(protocol, least_s, most_s):
     """In 4 s at twice its capacity, the follower falls 4 s of its own time behind."""
     world = run(protocol, FAR, faults=["crash:p1@4.25"], rate=72, seconds=11.0).world
-    answered_s = np.sort(world.operations.column("answered_ns")) / SECOND_NS
+    answered_s = np.sort(operations_of(world).answered_ns) / SECOND_NS
     assert least_s < np.diff(answered_s[answered_s > 1]).max() < most_s
 
 

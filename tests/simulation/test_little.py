@@ -10,6 +10,7 @@ import numpy as np
 import pytest
 
 from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.scenario.scenario import DEFAULT_SITES
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
@@ -30,7 +31,7 @@ def geography() -> Geography:
 def rates(world: World, window: tuple[int, int]) -> list[float]:
     """Return each site's throughput during ``window``, given in seconds."""
     start, end = (second * SECOND_NS for second in window)
-    answered, site = world.operations.column("answered_ns"), world.operations.column("site")
+    answered, site = operations_of(world).answered_ns, operations_of(world).site
     inside = (answered >= start) & (answered < end)
     return [int(np.sum(inside & (site == s))) / (window[1] - window[0]) for s in range(len(DEFAULT_SITES))]
 

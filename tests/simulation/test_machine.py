@@ -11,6 +11,7 @@ from worlds import MS, Ping, Pong, Toy, geography, toy_world, uniform
 
 from consensus_bench.contract import OPERATOR, Command, Context, HandOver, PropertyViolated, Snapshot
 from consensus_bench.contract.context import PERSIST
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.hot_path import RESPONSE_BYTES
 from consensus_bench.simulation.operations import NEVER
@@ -445,4 +446,4 @@ def test_the_response_to_a_local_read_can_follow_another_read() -> None:
     )
     world.run()
     assert len(world.operations) > 10
-    assert (world.operations.column("result") == NEVER).all()
+    assert (operations_of(world).result == NEVER).all()

@@ -8,6 +8,7 @@ import msgspec
 import numpy as np
 import pytest
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
@@ -45,6 +46,6 @@ def test_latency_counts_sequential_fsyncs(protocol: str, options: dict[str, Any]
         )
     )
     world.run()
-    latency_ms = (world.operations.column("answered_ns") - world.operations.column("due_ns")) / 1e6
+    latency_ms = operations_of(world).latency_ns / 1e6
     assert len(latency_ms) > 200
     assert np.median(latency_ms) == pytest.approx(expected_ms, abs=0.001)

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 from worlds import geography, uniform
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
@@ -28,7 +29,7 @@ def test_a_leader_keeps_its_throughput_at_twice_its_capacity(protocol: str) -> N
         )
     )  # fmt: skip
     world.run()
-    answered = world.operations.column("answered_ns")
+    answered = operations_of(world).answered_ns
     assert np.all(answered >= 0), "every operation eventually gets a response"
     per_second = np.bincount(answered // SECOND_NS)[2:SECONDS]
     assert np.all(per_second >= CAPACITY), per_second
@@ -52,5 +53,5 @@ def test_the_queue_of_the_cpu_is_no_backlog_of_the_disk_or_a_link(protocol, size
         )
     )  # fmt: skip
     world.run()
-    answered = world.operations.column("answered_ns")
+    answered = operations_of(world).answered_ns
     assert (answered > SECOND_NS).sum() / 6 == pytest.approx(295, rel=0.07)

@@ -7,7 +7,6 @@ from checking_helpers import diagonal
 from fault_worlds import PROTOCOLS, loaded
 
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.workload import Workload
 
 
@@ -20,5 +19,5 @@ def test_clients_wait_for_the_restart_and_not_for_their_timeout(protocol: str, w
     result = run_and_check(world)
     table = result.operations
     assert {check.verdict for check in result.checks} == {"holds"}
-    assert 0.6e9 < (column(table, "answered_ns") - column(table, "due_ns")).max() < 1.2e9
-    assert set(column(table, "site")[column(table, "attempts") > 1]) == {3}
+    assert 0.6e9 < table.latency_ns.max() < 1.2e9
+    assert set(table.site[table.is_retried]) == {3}

@@ -13,6 +13,7 @@ from checking_helpers import slow, slow_except
 from worlds import Ping, Pong, Toy, geography, toy_world
 
 from consensus_bench.contract.values import wire_bytes
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.hot_path import RESPONSE_BYTES
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
@@ -136,7 +137,7 @@ def test_every_latency_matches_to_the_nanosecond(bottleneck, load, utilization):
     profile, rate = Profile("test", "test", **LIGHT | BOTTLENECKS[bottleneck]), load * SATURATING_RATE
     world = toy_world(PrimaryBackup, WHERE, profile, workload=Workload(rate=rate), duration_s=600 / rate, warmup_s=0)
     world.run()
-    due, answered = map(world.operations.column, ("due_ns", "answered_ns"))
+    due, answered = operations_of(world).due_ns, operations_of(world).answered_ns
     assert len(due) > 500
     assert utilization[0] < getattr(world.usage()[0], bottleneck) < utilization[1]
     assert (answered - due).tolist() == reference_latencies(profile, due.tolist())

@@ -19,6 +19,7 @@ import numpy as np
 import pytest
 from checking_helpers import slow, slow_except
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.scenario.bounds import bounds
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
@@ -56,9 +57,9 @@ def run(setup):
 def latencies_ms(setup):
     """Each client site's latency in the last 0.6 s, which must be the same for all its operations."""
     world = run(setup)
-    column = world.operations.column
-    ms, late = (column("answered_ns") - column("due_ns")) / 1e6, column("due_ns") > world.stop_ns - 6e8
-    by_site = [np.unique(ms[late & (column("site") == site)]).tolist() for site in range(len(SITES))]
+    operations = operations_of(world)
+    ms, late = operations.latency_ns / 1e6, operations.due_ns > world.stop_ns - 6e8
+    by_site = [np.unique(ms[late & (operations.site == site)]).tolist() for site in range(len(SITES))]
     return [only for [only] in by_site]
 
 

@@ -11,6 +11,7 @@ from checking_helpers import slow_except
 from fault_worlds import MATRIX, PROTOCOLS, fsync, loaded
 from worlds import MS, geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.raft.raft import Raft
 from consensus_bench.scenario.bounds import bounds
 from consensus_bench.scenario.resolve import prepare
@@ -42,9 +43,9 @@ def run(protocol: str, route: str, faults: tuple[str, ...] = (), **changes: Any)
 
 
 def latencies_ms(world: World, site: int, since_s: float = 0.5) -> list[float]:
-    column = world.operations.column
-    chosen = (column("site") == site) & (column("due_ns") >= since_s * 1e9)
-    return list((column("answered_ns") - column("due_ns"))[chosen] / MS)
+    operations = operations_of(world)
+    chosen = (operations.site == site) & (operations.due_ns >= since_s * 1e9)
+    return list(operations.latency_ns[chosen] / MS)
 
 
 def with_clients(where: Geography, *clients: int) -> Geography:
@@ -92,8 +93,8 @@ def test_the_best_leader_depends_on_the_route() -> None:
 @pytest.mark.parametrize("route", slow_except(["nearest", "leader"], "leader"))
 def test_the_route_does_not_affect_a_leaderless_protocol(route: str) -> None:
     changes = {"faults": ("crash:p1@0.7",), "profile": find_profile("m5-large"), "client_timeout_ms": 300.0}
-    direct, routed = (run("epaxos", each, **changes).operations.table() for each in ("direct", route))
-    assert np.array_equal(direct, routed)
+    direct, routed = (operations_of(run("epaxos", each, **changes)) for each in ("direct", route))
+    assert direct == routed
 
 
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "raft-etcd"])
@@ -151,7 +152,7 @@ def test_clients_find_a_new_leader_through_a_timeout(protocol: str) -> None:
 
 def test_clients_follow_a_leadership_transfer_without_a_timeout() -> None:
     world = run("raft", "leader", ("hand-over:leader@0.6,to=p3",))
-    assert world.operations.column("attempts").max() == 1
+    assert operations_of(world).attempts.max() == 1
     assert [set(latencies_ms(world, site, 1.5)) for site in range(5)] == [{rtt + 50} for rtt in MATRIX[3]]
 
 
@@ -180,7 +181,7 @@ def test_a_closed_connection_is_retried_after_one_network_delay(protocol: str, r
     }
     world = run(protocol, route, (f"crash:p1@{at},connections=close",), **changes)
     assert max(latencies_ms(world, 0, 0.3)) <= 20 + 22
-    assert world.operations.column("attempts").max() == 2
+    assert operations_of(world).attempts.max() == 2
 
 
 @pytest.mark.parametrize(("kind", "waits"), [("crash", True), ("crash,connections=close", False)])
@@ -204,10 +205,10 @@ def test_a_closed_connection_restarts_the_client_timeout() -> None:
     changes = {"geography": with_clients(TRIANGLE, 1), "workload": Workload(clients=1), "duration_s": 0.7}
     world = loaded("raft", faults, jitter=NO_JITTER, drain_s=0.0, client_timeout_ms=150.0, **changes)
     world.run()
-    assert world.operations.column("attempts")[-1] == 2
+    assert operations_of(world).attempts[-1] == 2
 
 
 def test_clients_pause_when_every_replica_refuses() -> None:
     changes = {"geography": geography([[0.0] * 3] * 3), "client_timeout_ms": 1000.0, "duration_s": 1.0}
     world = run("raft", "nearest", ("crash:all@0.5+1,connections=close",), **changes)
-    assert 3 < world.operations.column("attempts").max() <= 10
+    assert 3 < operations_of(world).attempts.max() <= 10

@@ -10,6 +10,7 @@ from worlds import MS, Toy, toy_world, uniform
 
 from consensus_bench.contract import ConfigError, PropertyViolated
 from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import NO_JITTER
@@ -42,12 +43,12 @@ def run(*processes, protocol="raft", **changes):
 
 
 def results(world):
-    return bytes(world.operations.table()), world.usage(), world.facts, world.fault_log
+    return bytes(operations_of(world).array), world.usage(), world.facts, world.fault_log
 
 
 def between(world, site, start_s, end_s, column="due_ns"):
-    due, sites = map(world.operations.column, ("due_ns", "site"))
-    return world.operations.column(column)[(sites == site) & (start_s * S <= due) & (due < end_s * S)]
+    due, sites = operations_of(world).due_ns, operations_of(world).site
+    return getattr(operations_of(world), column)[(sites == site) & (start_s * S <= due) & (due < end_s * S)]
 
 
 @pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))

@@ -4,7 +4,6 @@ import numpy as np
 import pytest
 
 from consensus_bench.measure.execution import measure
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import make_scenario
@@ -64,7 +63,7 @@ def test_the_cluster_stays_safe_and_recovers_from_a_fault_while_messages_are_hel
         {"rate": 100, "conflict": 50}, {"snapshot_every": 20}, faults=[fault], duration=7, client_timeout_ms=1000
     )
     assert {check.verdict for check in result.checks} == {"holds"}
-    answered_s = column(result.operations, "answered_ns") / 1e9
+    answered_s = result.operations.answered_ns / 1e9
     assert np.sum((answered_s > 6) & (answered_s < 7)) > 60
 
 
@@ -75,7 +74,7 @@ BUSY = {"profile": {"fsync_ms": 5, "fsync_cv": 0.5}, "duration": 1.5}
 def test_a_held_request_is_not_overtaken():
     """A follower forwards a client's writes in their order, so they also execute in it."""
     table = measured({"rate": 300, "reads": 0}, {}, client_sites=["us-east-1b"], **BUSY).operations
-    executed_ns = column(table, "executed_ns")[np.argsort(column(table, "sent_ns"))]
+    executed_ns = table.executed_ns[np.argsort(table.sent_ns)]
     assert len(executed_ns) > 200
     assert np.all(np.diff(executed_ns) >= 0)
 
@@ -94,5 +93,5 @@ def test_a_relayed_response_waits_for_the_fsync_in_progress():
         "protocols": ["raft"], "faults": [f"slow-fsync:us-east-1b@0,factor={FSYNC_MS / 0.5}"],
     }  # fmt: skip
     table = measured({"rate": 300, "reads": 0}, {"sync_in_loop": True}, **settings).operations
-    latency_ms = (column(table, "answered_ns") - column(table, "sent_ns")) / 1e6
-    assert np.mean(latency_ms[column(table, "site") == 1]) / FSYNC_MS == pytest.approx(1.5, abs=0.15)
+    latency_ms = (table.answered_ns - table.sent_ns) / 1e6
+    assert np.mean(latency_ms[table.site == 1]) / FSYNC_MS == pytest.approx(1.5, abs=0.15)

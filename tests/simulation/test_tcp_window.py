@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from worlds import MS, Ping, Toy, toy_world, uniform
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.measure.probes import RESOURCES_THAT_LIMIT
 from consensus_bench.simulation.network import TcpWindow
 from consensus_bench.simulation.profiles import Profile, find_profile
@@ -85,11 +86,11 @@ def test_overload_fills_the_default_window_without_an_election(protocol: str, ba
     usage = world.usage()[0]
     assert max(RESOURCES_THAT_LIMIT, key=lambda field: getattr(usage, field)) == "tcp_window"
     assert usage.tcp_window == pytest.approx(1, abs=0.07)
-    assert 120 < (world.operations.column("answered_ns") > 2000 * MS).sum() / 6 / senders < 155
+    assert 120 < (operations_of(world).answered_ns > 2000 * MS).sum() / 6 / senders < 155
     assert not [at for at, _ in world.suspicions if at > 1000 * MS]
 
 
 @pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_a_window_with_room_changes_no_response_time(protocol: str) -> None:
     worlds = [run(protocol, 180, Workload(clients=2, size=64 << 10), {"tcp_window_kb": kb}) for kb in (0, 3370)]
-    assert (worlds[0].operations.table() == worlds[1].operations.table()).all()
+    assert operations_of(worlds[0]) == operations_of(worlds[1])

@@ -12,7 +12,6 @@ from worlds import MS, geography
 
 from consensus_bench.contract import Context, Message, Snapshot
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.common.flow_control import Retention
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.transfers import Transfers
@@ -138,7 +137,7 @@ def catch_up(
     assert all(check.verdict != "violated" for check in result.checks)
     keys = [len(machine.context._store) for machine in world.machines]
     assert keys[4] >= keys[0] - 5
-    latency_ns = column(table, "answered_ns") - column(table, "due_ns")
+    latency_ns = table.latency_ns
     return world, latency_ns.max() / MS, sum(not transfer.unsent for transfer in streamed)
 
 

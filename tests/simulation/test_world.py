@@ -9,6 +9,7 @@ import simpy
 from checking_helpers import slow_except
 from worlds import MATRIX, geography, world
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.events import Arrival, Response
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.workload import Workload
@@ -33,7 +34,7 @@ def test_every_message_is_one_event_in_simpys_step(protocol: str, monkeypatch: p
     in_flight = [entry[3] for entry in w.env._queue if isinstance(entry[3], Arrival)]
     own = {machine.own_callback for machine in w.machines}
     messages = [event for event in stepped + in_flight if isinstance(event, Arrival) and event.callback not in own]
-    sent = sum(m.counters().sent for m in w.machines) + w.operations.column("attempts").sum()
+    sent = sum(m.counters().sent for m in w.machines) + operations_of(w).attempts.sum()
     assert len(messages) == sent > 100 * len(in_flight)
     assert sum(isinstance(event, Response) for event in stepped) == len(w.operations) > 500
     assert sum(not isinstance(event, Arrival) for event in stepped) < 0.2 * sent, "too many timer events"
@@ -52,9 +53,9 @@ def test_a_run_is_deterministic(protocol: str) -> None:
     first, second, other = world(protocol), world(protocol), world(protocol, seed=4)
     for w in (first, second, other):
         w.run()
-    assert (first.operations.table() == second.operations.table()).all()
+    assert operations_of(first) == operations_of(second)
     assert first.usage() == second.usage()
-    assert not (first.operations.column("answered_ns")[:50] == other.operations.column("answered_ns")[:50]).all()
+    assert not (operations_of(first).answered_ns[:50] == operations_of(other).answered_ns[:50]).all()
 
 
 @pytest.mark.parametrize("rate", slow_except([0.0, 200.0], 200.0))
@@ -65,7 +66,7 @@ def test_protocols_receive_identical_operations(rate: float) -> None:
         w = world(protocol, workload=Workload(clients=4, conflict=30.0, reads=0.5, rate=rate), duration_s=2.0)
         w.run()
         names = ["client", "sequence", "key", "kind", "value"] + (["due_ns"] if rate else [])
-        rows = zip(*(w.operations.column(name).tolist() for name in names), strict=True)
+        rows = operations_of(w).tuples(*names)
         requests.append({row[:2]: row[2:] for row in rows})
     common = set.intersection(*map(set, requests))
     assert len(common) > 300
@@ -86,7 +87,7 @@ def test_the_first_election_leaves_no_backlog(warmup_s: float) -> None:
     workload = Workload(rate=7400.0, swaps=0.5)
     w = world("multi-paxos", workload=workload, warmup_s=warmup_s, duration_s=1.0)
     w.run()
-    due, answered = w.operations.column("due_ns"), w.operations.column("answered_ns")
+    due, answered = operations_of(w).due_ns, operations_of(w).answered_ns
     assert 0 <= due.min() - warmup_s / 2 * SECOND_NS < SECOND_NS / 100
     if warmup_s:
         start, end = warmup_s * SECOND_NS, SECOND_NS
@@ -108,7 +109,7 @@ def test_crash_and_restart_under_load(protocol: str, victim: int) -> None:
 
     w.env.process(faults())
     w.run()
-    answered = w.operations.column("answered_ns")
+    answered = operations_of(w).answered_ns
     assert (answered > 0).all()
     assert (answered > 9 * SECOND_NS).sum() > 100
     assert w.machines[victim].counters().executed > 0
@@ -125,10 +126,10 @@ def test_forwarded_requests_are_resent_to_the_new_leader(protocol: str) -> None:
 
     w.env.process(faults())
     w.run()
-    column = w.operations.column
-    elsewhere = column("site") != 0
-    assert (column("attempts")[elsewhere] == 1).all()
-    latency = column("answered_ns") - column("due_ns")
+    operations = operations_of(w)
+    elsewhere = operations.site != 0
+    assert (operations.attempts[elsewhere] == 1).all()
+    latency = operations.latency_ns
     assert 1 * SECOND_NS < latency[elsewhere].max() < 5 * SECOND_NS
 
 
@@ -168,5 +169,5 @@ def test_clients_without_a_replica_at_their_site(protocol: str) -> None:
     where = Geography(where.places, where.one_way_ns, (0, 1, 2), (3, 4))
     w = world(protocol, geography=where, workload=Workload(clients=2))
     w.run()
-    assert (w.operations.column("answered_ns") > 0).all()
-    assert set(w.operations.column("site").tolist()) == {0, 1}
+    assert (operations_of(w).answered_ns > 0).all()
+    assert set(operations_of(w).site.tolist()) == {0, 1}

@@ -22,7 +22,7 @@ from consensus_bench.live.run import LiveRun
 from consensus_bench.live.sandbox import Sandbox
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.metrics.by_kind import samples_by_kind, summarise_by_kind
-from consensus_bench.measure.metrics.latency import window_of
+from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import prepare

@@ -20,7 +20,8 @@ import numpy as np
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.metrics.downtime import downtime_of
-from consensus_bench.measure.metrics.latency import NS_PER_MS, column, latencies_ns, measured, throughput, window_of
+from consensus_bench.measure.metrics.latency import NS_PER_MS
+from consensus_bench.measure.operations import Operations, window_of
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.resolve import prepare
@@ -167,11 +168,10 @@ def _steady(case: Case, scenario: dict[str, Any], runs: int) -> Figures:
         operations = result.operations
         assert not result.violated, result
         if case.clients:
-            return {"throughput": throughput(operations, window_of(run.settings))}
-        samples.append(measured(operations, window_of(run.settings)))
-    rows = np.concatenate(samples)
-    by_site = (rows[column(rows, "site") == number] for number in range(len(sites)))
-    return _latencies((latencies_ns(each, "execute") / NS_PER_MS for each in by_site), sites)
+            return {"throughput": operations.throughput(window_of(run.settings))}
+        samples.append(operations.measured(window_of(run.settings)))
+    by_site = Operations.joined(samples).by_site(sites).values()
+    return _latencies((each.latency_ns / NS_PER_MS for each in by_site), sites)
 
 
 def read(name: str) -> dict[str, Figures]:

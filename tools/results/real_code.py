@@ -15,8 +15,8 @@ from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.folder.comparison import GIVEN, HEAVY_LOAD
 from consensus_bench.folder.tables import write_csv
 from consensus_bench.measure.execution import measure
-from consensus_bench.measure.metrics.latency import window_of
 from consensus_bench.measure.metrics.weighted import weighted_over_runs
+from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan

@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from consensus_bench.measure.metrics.backlog import backlog
-from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, latencies_ns
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.measure.operations import Window, operations_of
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Row, records
 from consensus_bench.report.load import load
@@ -54,11 +55,11 @@ def offer(setup: Setup, search: Row, ops: float) -> _Outcome:
     settings = run_settings(setup, entry, int(search["seed"]) + 1, workload, _SECONDS, warmup_s=0.5)
     world = World(replace(settings, route=search["route"], drain_s=0.0))
     world.run()
-    operations = world.operations.table()
+    operations = operations_of(world)
     found = backlog(operations, Window(_RAMP_S * NS_PER_S, _SECONDS * NS_PER_S))
-    last = operations[column(operations, "answered_ns") >= (_SECONDS - 1) * NS_PER_S]
+    last = operations[operations.answered_ns >= (_SECONDS - 1) * NS_PER_S]
     world.close()
-    return _Outcome(not found.grows, found.completed_ops, float(latencies_ns(last, "execute").mean()) / NS_PER_MS)
+    return _Outcome(not found.grows, found.completed_ops, float(last.latency_ns.mean()) / NS_PER_MS)
 
 
 def main() -> int:

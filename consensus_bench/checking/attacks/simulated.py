@@ -13,13 +13,12 @@ import msgspec
 
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, SAFETY, UNDECIDED, Finding, Verdict
 from consensus_bench.measure.execution import ANSWERED, run_and_check
-from consensus_bench.measure.metrics.latency import NS_PER_S, column
+from consensus_bench.measure.metrics.latency import NS_PER_S
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import run_settings
 from consensus_bench.scenario.scenario import Scenario, make_scenario_of
 from consensus_bench.simulation.faults.parsing import parse_faults
-from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
 
 SITES: Final = ("us-east-1", "us-west-2", "eu-west-1")
@@ -88,18 +87,17 @@ class Simulated(msgspec.Struct, frozen=True, kw_only=True):
         affected = msgspec.structs.replace(settings, faults=parse_faults(list(faults)))
         world = World(affected)
         result = run_and_check(world)
-        table = result.operations
-        return self._finding(result, table, len(world.elections))
+        return self._finding(result, len(world.elections))
 
-    def _finding(self, result: Outcome, table: Any, elections: int) -> Finding:
+    def _finding(self, result: Outcome, elections: int) -> Finding:
         violated = [check for check in result.checks if check.verdict == "violated"]
         if violated:
             return Finding(verdict=SAFETY, violated=violated[0].property, detail=violated[0].explanation)
-        response_ns = column(table, "answered_ns")
-        served = response_ns[response_ns != NEVER]
+        operations = result.operations
+        served = operations.answered_ns[operations.is_answered]
         end_ns = round(self.duration_s * NS_PER_S)
         late = int(((served > end_ns - self.silence_s * NS_PER_S) & (served <= end_ns)).sum())
-        incomplete = len(table) - len(served)
+        incomplete = len(operations) - len(served)
         undecided = [c for c in result.checks if c.verdict != "holds" and c.property != ANSWERED]
         if late == 0:
             early = int((served <= end_ns).sum())
@@ -112,7 +110,9 @@ class Simulated(msgspec.Struct, frozen=True, kw_only=True):
         if undecided:
             return Finding(verdict=UNDECIDED, detail=undecided[0].detail)
         pending = f" and {incomplete} never complete" if incomplete else ""
-        detail = f"{late} of {len(table)} operations complete in the last {self.silence_s:g} s of the load{pending}"
+        detail = (
+            f"{late} of {len(operations)} operations complete in the last {self.silence_s:g} s of the load{pending}"
+        )
         return Finding(verdict=HOLDS, detail=f"{detail}; leaders elected: {elections}")
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from math import exp, log
 from random import Random
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -18,15 +18,12 @@ from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Options, ns
 from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.replica import exemption_hint
-from consensus_bench.measure.metrics.latency import column, rounded
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.measure.operations import Operations
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.kinds import Crash, Partition, SlowCpu, SlowFsync, SlowLink
-from consensus_bench.simulation.operations import KIND_CODES, NEVER
 from consensus_bench.verification import Check
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 BAD_LINKS: Final = "bad-links"
 BAD_MACHINE: Final = "bad-machine"
@@ -91,7 +88,7 @@ def with_dead_replica(scenario: Scenario, world: SoakWorld) -> Scenario | None:
     return msgspec.structs.replace(scenario, faults=(crash,))
 
 
-def check_bad_replica(scenario: Scenario, world: SoakWorld, table: Table, dead: Table) -> Check:
+def check_bad_replica(scenario: Scenario, world: SoakWorld, operations: Operations, dead: Operations) -> Check:
     """Compare each healthy site with the slowest one in ``dead``, the operations of ``with_dead_replica``.
 
     A read that waits for the previous batch takes two exchanges with the leader, and each may be slowed down. Such
@@ -100,7 +97,7 @@ def check_bad_replica(scenario: Scenario, world: SoakWorld, table: Table, dead: 
     for is_batched, exchanges in ((False, 1), (True, 2)):
         reference_ns = max(_tail_by_site(scenario, world, dead, is_batched).values(), default=0)
         limit_ns = reference_ns + exchanges * (_EXTRA_RTTS * world.rtt_ns() + _EXTRA_NS)
-        for site, tail_ns in _tail_by_site(scenario, world, table, is_batched).items():
+        for site, tail_ns in _tail_by_site(scenario, world, operations, is_batched).items():
             if tail_ns > limit_ns:
                 detail = (
                     f"the p{_PERCENTILE} {'read latency' if is_batched else 'latency'} at the healthy site {site} "
@@ -108,8 +105,10 @@ def check_bad_replica(scenario: Scenario, world: SoakWorld, table: Table, dead: 
                     f"{scenario.sites[0]} is dead; limit: {rounded(limit_ns / 1e6)} ms)"
                 )
                 invariant = HEALTHY_SITES if isinstance(scenario.faults[0], Partition) else SLOW_REPLICAS
-                return Check(HEALTHY_SITES, "violated", len(table), detail + exemption_hint(invariant))
-    return Check(HEALTHY_SITES, "holds", len(table), "the healthy sites do about as well as without the bad replica")
+                return Check(HEALTHY_SITES, "violated", len(operations), detail + exemption_hint(invariant))
+    return Check(
+        HEALTHY_SITES, "holds", len(operations), "the healthy sites do about as well as without the bad replica"
+    )
 
 
 def _batching_sites(scenario: Scenario, options: Options) -> Sequence[str]:
@@ -121,20 +120,17 @@ def _batching_sites(scenario: Scenario, options: Options) -> Sequence[str]:
     return [scenario.sites[learner] for learner in replicas_in(options, "learners")]
 
 
-def _tail_by_site(scenario: Scenario, world: SoakWorld, table: Table, is_batched: bool) -> dict[str, int]:
+def _tail_by_site(scenario: Scenario, world: SoakWorld, operations: Operations, is_batched: bool) -> dict[str, int]:
     """Return the tail latency of each healthy site's batched reads, or of its other operations, after settling."""
     import numpy as np
 
     since_ns = scenario.faults[0].time_ns("at") + SETTLING_TIMEOUTS * ns(world.options.longest_timeout_ms())
-    due_ns = column(table, "due_ns")
-    answered_ns = column(table, "answered_ns")
-    is_settled = (due_ns >= since_ns) & (answered_ns != NEVER)
-    is_read = column(table, "kind") == KIND_CODES["get"]
+    settled = operations[(operations.due_ns >= since_ns) & operations.is_answered]
     batching = _batching_sites(scenario, world.options)
     tails = {}
-    for number, site in enumerate(scenario.client_sites):
-        is_chosen = (is_read & (site in batching)) == is_batched
-        latencies = (answered_ns - due_ns)[is_settled & is_chosen & (column(table, "site") == number)]
+    for site, rows in settled.by_site(scenario.client_sites).items():
+        is_chosen = (rows.is_read & (site in batching)) == is_batched
+        latencies = rows.latency_ns[is_chosen]
         if site != scenario.sites[0] and len(latencies):
             tails[site] = int(np.percentile(latencies, _PERCENTILE))
     return tails

@@ -17,21 +17,17 @@ majority is up and connected, and these properties must hold:
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from consensus_bench.checking.soak.world import BOUND_S, SoakWorld
 from consensus_bench.contract import ns
 from consensus_bench.contract.replica import exemption_hint
 from consensus_bench.contract.text import explain
-from consensus_bench.measure.metrics.latency import column, rounded
-from consensus_bench.measure.metrics.staleness import local_read_column
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.measure.operations import Operations
 from consensus_bench.simulation.faults.kinds import Crash
-from consensus_bench.simulation.operations import NEVER
 from consensus_bench.verification import Check
 from consensus_bench.verification.online import CONVERGENCE, counts_by_replica
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 LIVENESS: Final = "liveness"
 LEADERSHIP: Final = "leadership"
@@ -46,32 +42,30 @@ MIN_STEADY: Final = 5
 """The minimum number of operations for the steady-state check."""
 
 
-def check_liveness(world: SoakWorld, table: Table) -> tuple[Check, int]:
+def check_liveness(world: SoakWorld, operations: Operations) -> tuple[Check, int]:
     """Check liveness, and return the highest latency after the heal in ns."""
     import numpy as np
 
     heal = world.heal_ns()
-    response_ns = column(table, "answered_ns")
-    due = column(table, "due_ns")
-    missing = int((response_ns == NEVER).sum()) - world.population.abandoned()
+    missing = int((~operations.is_answered).sum()) - world.population.abandoned()
     if missing:
         detail = (
-            f"{missing} of {len(table)} operations are still incomplete "
+            f"{missing} of {len(operations)} operations are still incomplete "
             f"{rounded((world.env.now - heal) / 1e9)} s after the faults ended"
         )
         pending = [request for client in world.population.clients for request in client.pending.values()]
         since = max(heal, min((request.due_ns for request in pending), default=heal))
-        return Check(LIVENESS, "violated", len(table), detail), world.env.now - since
-    latencies = (response_ns - np.maximum(due, heal))[response_ns != NEVER]
+        return Check(LIVENESS, "violated", len(operations), detail), world.env.now - since
+    latencies = (operations.answered_ns - np.maximum(operations.due_ns, heal))[operations.is_answered]
     longest = max(0, int(latencies.max())) if len(latencies) else 0
     bound = world.bound_ns()
     if longest > bound:
         detail = (
             f"an operation took {rounded(longest / 1e9)} s after the faults ended (limit: {rounded(bound / 1e9)} s)"
         )
-        return Check(LIVENESS, "violated", len(table), detail), longest
+        return Check(LIVENESS, "violated", len(operations), detail), longest
     return Check(
-        LIVENESS, "holds", len(table), f"latency after the faults is at most {rounded(bound / 1e9)} s"
+        LIVENESS, "holds", len(operations), f"latency after the faults is at most {rounded(bound / 1e9)} s"
     ), longest
 
 
@@ -93,16 +87,16 @@ def check_leadership(world: SoakWorld) -> Check:
     return Check(LEADERSHIP, "violated", len(world.elections), f"{seconds} s after the faults, " + world.wrong_leader)
 
 
-def check_steady_state(world: SoakWorld, table: Table) -> Check:
+def check_steady_state(world: SoakWorld, operations: Operations) -> Check:
     """Check that operations do not all wait for the retry timer.
 
     To rule out other causes of such latency, the check applies only if the load is a closed loop that was fast before
     the first fault, all faults are crashes, and the retry interval is far above the round trip.
     """
-    table = table[local_read_column(table, "staleness_ns") == NEVER]  # local reads never wait, and would hide the rest
+    operations = operations[~operations.is_local_read]  # local reads never wait, and would hide the rest
     retry = ns(world.options.retry_ms)
-    due = column(table, "due_ns")
-    latency = column(table, "answered_ns") - due
+    due = operations.due_ns
+    latency = operations.latency_ns
     before = latency[due + latency < min((fault.start_ns for fault in world.fault_log), default=0)]
     after = latency[due >= world.heal_ns() + SETTLE_TIMEOUTS * ns(world.options.longest_timeout_ms())]
     only_crashes = all(isinstance(fault, Crash) for fault in world.settings.faults)

@@ -6,7 +6,7 @@ capacity. Each site is judged on its own, so a response at one site cannot hide 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -14,13 +14,11 @@ from consensus_bench.checking.soak.world import SoakWorld
 from consensus_bench.contract import Options, ns
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.replica import exemption_hint
-from consensus_bench.measure.metrics.latency import column, rounded
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.measure.operations import Operations
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.kinds import Crash, Partition
 from consensus_bench.verification import Check
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 HEALTHY_SITES: Final = "healthy sites"
 ONE_WAY_CUTS: Final = "one-way-cuts"
@@ -71,7 +69,7 @@ def patience_ns(scenario: Scenario, options: Options) -> int:
     return _PATIENCE_TIMEOUTS * ns(options.election_timeout_ms[0]) if has_long_timeouts else 0
 
 
-def check_healthy_sites(scenario: Scenario, world: SoakWorld, table: Table) -> Check:
+def check_healthy_sites(scenario: Scenario, world: SoakWorld, operations: Operations) -> Check:
     """Check the requirements of the scenario, if its name has any. All operations must have completed."""
     required = REQUIREMENTS.get(scenario.name)
     invariant = _PARTS.get(scenario.name, HEALTHY_SITES)
@@ -80,11 +78,11 @@ def check_healthy_sites(scenario: Scenario, world: SoakWorld, table: Table) -> C
     detail = (
         (required.no_election and _election(world))
         or (required.catches_up and _slow_catch_up(world))
-        or _slow_site(scenario, required, world, table)
+        or _slow_site(scenario, required, world, operations)
     )
     if detail:
-        return Check(HEALTHY_SITES, "violated", len(table), detail + exemption_hint(invariant))
-    return Check(HEALTHY_SITES, "holds", len(table), "every healthy site was served in time")
+        return Check(HEALTHY_SITES, "violated", len(operations), detail + exemption_hint(invariant))
+    return Check(HEALTHY_SITES, "holds", len(operations), "every healthy site was served in time")
 
 
 def _election(world: SoakWorld) -> str:
@@ -99,7 +97,7 @@ def _slow_catch_up(world: SoakWorld) -> str:
     return f"catch-up takes {rounded(took / 1e6)} ms (limit: {rounded(limit / 1e6)} ms)" if took > limit else ""
 
 
-def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, table: Table) -> str:
+def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, operations: Operations) -> str:
     """Describe a healthy site whose clients waited too long, or return ""."""
     import numpy as np
 
@@ -115,10 +113,9 @@ def _slow_site(scenario: Scenario, required: _Requirement, world: SoakWorld, tab
     if required.undisturbed and (isinstance(fault, Crash | Partition) or not is_needed):
         settled = fault.time_ns("at") + (fault.time_ns("duration") if isinstance(fault, Crash) else failover)
         limits.append((settled, low // 2 + batching))
-    for number, site in enumerate(scenario.client_sites):
-        here = column(table, "site") == number
-        due = column(table, "due_ns")[here]
-        answered = column(table, "answered_ns")[here]
+    for site, rows in operations.by_site(scenario.client_sites).items():
+        due = rows.due_ns
+        answered = rows.answered_ns
         if required.backlog:
             in_order = np.argsort(answered, kind="stable")
             due = due[in_order]

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER
 from consensus_bench.checking.soak.scenarios import read_modes
 from consensus_bench.contract import Options, Replica
 from consensus_bench.contract.options import option_value
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import Operations
 from consensus_bench.scenario.scenario import Scenario
-from consensus_bench.simulation.operations import KIND_CODES, NEVER
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 _WITH_FOLLOWER_READS: Final = ("index", "lease")
 _AT_ISOLATED_LEADER: Final = "lease reads at an isolated leader"
@@ -28,9 +24,9 @@ def read_kinds(protocol: type[Replica]) -> list[str]:
     return [*kinds, _AT_ISOLATED_LEADER] if "lease" in modes else list(kinds)
 
 
-def served_kinds(scenario: Scenario, options: Options, table: Table) -> frozenset[str]:
+def served_kinds(scenario: Scenario, options: Options, operations: Operations) -> frozenset[str]:
     """Return the kinds of read that a run has exercised: none, unless it has answered a get."""
-    answered_gets = (column(table, "kind") == KIND_CODES["get"]) & (column(table, "answered_ns") != NEVER)
+    answered_gets = operations.is_read & operations.is_answered
     if not answered_gets.any():
         return frozenset()
     kind = _name(option_value(options, "reads", "log"), getattr(options, "follower_reads", False))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -26,6 +26,7 @@ from consensus_bench.contract import Position
 from consensus_bench.contract.registry import find_protocol, parse_options
 from consensus_bench.contract.text import Explained
 from consensus_bench.measure.execution import ANSWERED, run_and_check
+from consensus_bench.measure.operations import Operations
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
@@ -36,9 +37,6 @@ from consensus_bench.simulation.recorder import Recorded, Recorder
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS, Settings
 from consensus_bench.verification import Check
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 DRAIN_S: Final = 120.0
 """How long clients wait for outstanding responses after the load ends, unless the liveness deadline is later."""
@@ -103,8 +101,8 @@ def run_scenario(
     if activity:
         activity.begin(f"scenario {scenario.name}", world)
     result = run_and_check(world, stop)
-    table = result.operations
-    return _verdict(scenario, world, result, table)
+    operations = result.operations
+    return _verdict(scenario, world, result, operations)
 
 
 class Recording(msgspec.Struct, frozen=True):
@@ -134,8 +132,8 @@ def record(scenario: Scenario) -> Recording:
     world = _world(scenario, run.settings)
     recorder = Recorder(world)
     result = run_and_check(world)
-    table = result.operations
-    verdict = _verdict(scenario, world, result, table)
+    operations = result.operations
+    verdict = _verdict(scenario, world, result, operations)
     faults = [(fault.start_ns, fault.end_ns, fault.kind, fault.target) for fault in world.fault_log]
     found = Recording(setup.sites, recorder.messages, faults, world.elections, world.env.now, verdict, world.stop_ns)
     fault_sites = world.injector.logged_sites if world.injector else ()
@@ -150,17 +148,17 @@ def _world(scenario: Scenario, settings: Settings) -> SoakWorld:
     return world
 
 
-def _check_sites(scenario: Scenario, world: SoakWorld, table: Table) -> Check:
+def _check_sites(scenario: Scenario, world: SoakWorld, operations: Operations) -> Check:
     """Check the healthy sites. With a bad replica, this takes a second run in which it is dead."""
     control = with_dead_replica(scenario, world)
     if control is None:
-        return check_healthy_sites(scenario, world, table)
+        return check_healthy_sites(scenario, world, operations)
     [run] = plan(prepare(control))
     dead = run_and_check(World(run.settings)).operations
-    return check_bad_replica(scenario, world, table, dead)
+    return check_bad_replica(scenario, world, operations, dead)
 
 
-def _verdict(scenario: Scenario, world: SoakWorld, result: Outcome, table: Table) -> Verdict:
+def _verdict(scenario: Scenario, world: SoakWorld, result: Outcome, operations: Operations) -> Verdict:
     effective = {fault.line for fault in world.fault_log if fault.outcome != NO_EFFECT}
     faults = [fault for fault in world.settings.faults if fault_line(fault) in effective]
     settings = msgspec.structs.asdict(world.options)
@@ -171,28 +169,28 @@ def _verdict(scenario: Scenario, world: SoakWorld, result: Outcome, table: Table
         seed=scenario.seeds[0],
         error=result.error,
         replicas=len(world.machines),
-        operations=len(table),
-        length=len(table),
+        operations=len(operations),
+        length=len(operations),
         elections=len(world.elections),
         faults=dict(sorted(Counter(fault.kind for fault in world.fault_log if fault.outcome != NO_EFFECT).items())),
         down=len(world.machines) - len(world.live()),
         simulated_s=world.env.now / SECOND_NS,
         exercised=(combination(settings, faults, world.protocol.varied_options),),
-        reads=served_kinds(scenario, world.options, table),
+        reads=served_kinds(scenario, world.options, operations),
     )
     violated = next((check for check in result.checks if check.verdict == "violated"), None)
     if violated is not None:
         return verdict_with(property=violated.property, detail=violated.explanation)
-    liveness, longest_ns = check_liveness(world, table)
+    liveness, longest_ns = check_liveness(world, operations)
     checks = (
         liveness,
         check_repair(world),
-        check_steady_state(world, table),
+        check_steady_state(world, operations),
         check_convergence(world),
         check_leadership(world),
     )
     violated = next((check for check in checks if check.verdict == "violated"), None)
-    if violated is None and (sites := _check_sites(scenario, world, table)).verdict == "violated":
+    if violated is None and (sites := _check_sites(scenario, world, operations)).verdict == "violated":
         violated = sites
     undecided = [c for c in result.checks if c.verdict == "not decided" and c.property != ANSWERED]
     return verdict_with(

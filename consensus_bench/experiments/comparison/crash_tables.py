@@ -4,20 +4,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from consensus_bench.experiments.comparison.crash_trials import timed_operations
 from consensus_bench.experiments.comparison.leader_crash import BEFORE_S
 from consensus_bench.folder.comparison import RECOVERIES
 from consensus_bench.folder.latency_tables import ALL, Row
 from consensus_bench.folder.tables import Csv, Tables
-from consensus_bench.measure.metrics.latency import NS_PER_S, column
+from consensus_bench.measure.metrics.latency import NS_PER_S
+from consensus_bench.measure.operations import Operations
 from consensus_bench.measure.outcome import FaultImpact, Finished
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import Setup
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 CRASH: Final = ("protocol", "seed", "site", "downtime_ms", "before_ms", "after_ms", "duration_s")
 CRASH_TIMELINE: Final = ("protocol", "time_s", "throughput_ops")
@@ -59,12 +57,12 @@ def _crash_rows(run: Run, impact: FaultImpact) -> Iterator[Row]:
             yield run.protocol, run.seed, site, downtime_ms, outage.before_ms, outage.after_ms, impact.duration_s
 
 
-def _responses_per_bin(table: Table, crash_ns: int, end_ns: int) -> list[int]:
+def _responses_per_bin(operations: Operations, crash_ns: int, end_ns: int) -> list[int]:
     """Count the responses in bins of ``BIN_S``, from ``BEFORE_S`` before the crash."""
     import numpy as np
 
     edges_s = np.arange(-BEFORE_S, (end_ns - crash_ns) / NS_PER_S, BIN_S)
-    since_crash_s = (column(table, "answered_ns") - crash_ns) / NS_PER_S
+    since_crash_s = (operations.answered_ns - crash_ns) / NS_PER_S
     counts, _ = np.histogram(since_crash_s, edges_s)
     return list(counts.tolist())
 

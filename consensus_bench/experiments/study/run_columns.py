@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -10,14 +10,11 @@ from consensus_bench.experiments.comparison.scorecard import POPULATION_COLUMNS,
 from consensus_bench.folder.latency_tables import ALL, BUSIEST, OF_REPLICA, busiest_resource, replica_cells
 from consensus_bench.measure.impact import trial_events
 from consensus_bench.measure.metrics.downtime import longest_outage_ms
-from consensus_bench.measure.metrics.latency import column, fast_share, measured, window_of
+from consensus_bench.measure.operations import Operations, window_of
 from consensus_bench.measure.outcome import Numbers
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.effects import Injected
 from consensus_bench.simulation.world_state import Settings
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
 
 RUN_COLUMNS: Final = ("fast_share", "commits", *OF_REPLICA, *BUSIEST, *POPULATION_COLUMNS)
 
@@ -37,29 +34,30 @@ class _Observed(NamedTuple):
         return cls(settings, numbers.faults, numbers.suspicions, numbers.elections, numbers.group_elections)
 
 
-def cells_by_site(run: Run, numbers: Numbers, table: Table) -> dict[str, tuple[Any, ...]]:
+def cells_by_site(run: Run, numbers: Numbers, operations: Operations) -> dict[str, tuple[Any, ...]]:
     """Return the cells of ``RUN_COLUMNS`` for ``ALL``, and for each client site with the replica that is there."""
     geography = run.settings.geography
-    operations = measured(table, window_of(run.settings))
+    measured = operations.measured(window_of(run.settings))
     replicas = {
         geography.places[place]: dict(zip(OF_REPLICA, replica_cells(numbers, replica), strict=True))
         for replica, place in enumerate(geography.replicas)
     }
 
-    found = {ALL: _of_all_sites(run, numbers, table, replicas)}
+    found = {ALL: _of_all_sites(run, numbers, operations, replicas)}
     for number, place in enumerate(geography.clients):
         site = geography.places[place]
-        own = operations[column(operations, "site") == number]
-        found[site] = {"fast_share": fast_share(own), **replicas.get(site, {})}
+        found[site] = {"fast_share": measured.at_site(number).fast_share, **replicas.get(site, {})}
     return {site: tuple(map(cells.get, RUN_COLUMNS)) for site, cells in found.items()}
 
 
-def outage_ms(run: Run, numbers: Numbers, table: Table) -> float:
+def outage_ms(run: Run, numbers: Numbers, operations: Operations) -> float:
     """Return the longest gap in the responses to all sites, as a scorecard shows it."""
-    return longest_outage_ms(table, trial_events(_Observed.of(run, numbers), table, 0))
+    return longest_outage_ms(operations, trial_events(_Observed.of(run, numbers), operations, 0))
 
 
-def _of_all_sites(run: Run, numbers: Numbers, table: Table, replicas: dict[str, dict[str, Any]]) -> dict[str, Any]:
+def _of_all_sites(
+    run: Run, numbers: Numbers, operations: Operations, replicas: dict[str, dict[str, Any]]
+) -> dict[str, Any]:
     cells: dict[str, Any] = {"fast_share": numbers.fast_share, "commits": numbers.commits}
     cells.update(zip(BUSIEST, busiest_resource([*replicas], numbers.usage), strict=True))
     for name in OF_REPLICA:
@@ -67,5 +65,5 @@ def _of_all_sites(run: Run, numbers: Numbers, table: Table, replicas: dict[str, 
 
     workload = run.settings.workload
     if run.shares and workload.keys == "conflict" and 0 < workload.conflict < 100:
-        cells.update(populations([(table, window_of(run.settings))], run.shares))
+        cells.update(populations([(operations, window_of(run.settings))], run.shares))
     return cells

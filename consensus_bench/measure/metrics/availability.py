@@ -13,21 +13,20 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 import msgspec
 
 from consensus_bench.measure.metrics.definition import FAILURES, TIME, Metric
-from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S, Window, column, due_within
-from consensus_bench.simulation.operations import NEVER
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.measure.operations import ENDLESS_NS, Operations, Window
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Mask, Table
+    from consensus_bench.measure.operations import Integers, Mask
 
 SLO_NS: Final = NS_PER_S
 """The latency SLO that defines availability."""
-_ENDLESS_NS: Final = 2**63 - 1
 
 
 class SiteRun(NamedTuple):
     """The input of a metric: the operations of one site (or all sites) in one run, and the measurement window."""
 
-    table: Table
+    operations: Operations
     window: Window
     open_loop: bool
 
@@ -43,50 +42,40 @@ def in_time_share(run: SiteRun) -> float | None:
     """
     import numpy as np
 
-    table, window, open_loop = run
-    due = column(table, "due_ns")
-    end = ending_ns(table)
+    operations, window, open_loop = run
+    due = operations.due_ns
+    end = operations.ending_ns
     late = end - due > SLO_NS
 
     if open_loop:
-        client_stayed = column(table, "given_up_ns") == NEVER
-        counted = due_within(table, window) & (client_stayed | late)
+        client_stayed = ~operations.is_given_up
+        counted = window.covers(operations.due_ns) & (client_stayed | late)
         if not counted.any():
             return None
         return 1 - int((counted & late).sum()) / int(counted.sum())
 
-    if not len(table):
+    if not len(operations):
         return None
-    clients = len(np.unique(column(table, "client")))
+    clients = len(np.unique(operations.client))
     client_time_ns = clients * (window.end_ns - window.start_ns)
     late_in_window_ns = np.minimum(end, window.end_ns)[late] - np.maximum(due, window.start_ns)[late]
     unavailable_ns = int(late_in_window_ns[late_in_window_ns > 0].sum())
     return 1 - unavailable_ns / client_time_ns
 
 
-def ending_ns(table: Table) -> Table:
-    """The end of each operation: its response, its client's crash, or the largest integer if neither happened."""
-    import numpy as np
-
-    response_ns = column(table, "answered_ns")
-    abandoned_ns = column(table, "given_up_ns")
-    return np.where(response_ns != NEVER, response_ns, np.where(abandoned_ns != NEVER, abandoned_ns, _ENDLESS_NS))
-
-
-def response_gaps(table: Table, window: Window) -> tuple[Table, Table]:
+def response_gaps(operations: Operations, window: Window) -> tuple[Integers, Integers]:
     """The start and end times of all gaps, sorted and clipped to the window.
 
     A gap is an interval with at least one operation in flight and no response.
     """
     import numpy as np
 
-    due = np.maximum(column(table, "due_ns"), window.start_ns)
-    end = np.minimum(ending_ns(table), window.end_ns)
+    due = np.maximum(operations.due_ns, window.start_ns)
+    end = np.minimum(operations.ending_ns, window.end_ns)
     in_window: Mask = end > due
     order = np.argsort(due[in_window], kind="stable")
     due = due[in_window][order]
     end = end[in_window][order]
-    rows = table[in_window][order]
     if not len(due):
         return due, end
 
@@ -95,8 +84,8 @@ def response_gaps(table: Table, window: Window) -> tuple[Table, Table]:
     idle_starts = busy_until[before_idle]
     idle_ends = due[before_idle + 1]
 
-    response_ns = column(rows, "answered_ns")
-    responses = response_ns[(response_ns >= window.start_ns) & (response_ns < window.end_ns)]
+    response_ns = operations.answered_ns[in_window]
+    responses = response_ns[window.covers(response_ns)]
     first_arrival = due[:1]
     last_end = busy_until[-1:]
     boundaries = np.sort(np.concatenate([responses, first_arrival, idle_ends, idle_starts, last_end]))
@@ -108,7 +97,7 @@ def response_gaps(table: Table, window: Window) -> tuple[Table, Table]:
     return starts[in_flight], ends[in_flight]
 
 
-def whole_gaps(table: Table, window: Window, clipped: tuple[Table, Table]) -> tuple[Table, Table]:
+def whole_gaps(operations: Operations, window: Window, clipped: tuple[Integers, Integers]) -> tuple[Integers, Integers]:
     """Given the ``clipped`` result of ``response_gaps``, let a gap that is open at its end run to the next response.
 
     It ends earlier if the waiting clients crash. If neither happens, it stays clipped and is a lower bound.
@@ -116,28 +105,28 @@ def whole_gaps(table: Table, window: Window, clipped: tuple[Table, Table]) -> tu
     import numpy as np
 
     begin, end = clipped
-    if not len(end) or end[-1] < window.end_ns or _serves_to_the_end(table, window):
+    if not len(end) or end[-1] < window.end_ns or _serves_to_the_end(operations, window):
         return begin, end
 
-    response_ns = column(table, "answered_ns")
-    next_response_ns = response_ns[response_ns >= window.end_ns].min(initial=_ENDLESS_NS)
-    idle_ns = ending_ns(table[column(table, "due_ns") < window.end_ns]).max()
+    response_ns = operations.answered_ns
+    next_response_ns = response_ns[response_ns >= window.end_ns].min(initial=ENDLESS_NS)
+    idle_ns = operations[operations.due_ns < window.end_ns].ending_ns.max()
     closed_ns = min(next_response_ns, idle_ns)
-    if closed_ns == _ENDLESS_NS:
+    if closed_ns == ENDLESS_NS:
         return begin, end
     return begin, np.append(end[:-1], closed_ns)
 
 
-def _serves_to_the_end(table: Table, window: Window) -> bool:
+def _serves_to_the_end(operations: Operations, window: Window) -> bool:
     """Whether the window's last second has requests, and all of them got their responses in it.
 
     An older request may still wait for its client's timeout. That is no gap: the site is quiet for lack of load. While
     some clients wait like that, as at a crashed replica, it is enough that others are served.
     """
-    due_ns = column(table, "due_ns")
+    due_ns = operations.due_ns
     is_old = due_ns <= window.end_ns - SLO_NS
     is_latest = ~is_old & (due_ns < window.end_ns)
-    has_ended = ending_ns(table) < window.end_ns
+    has_ended = operations.ending_ns < window.end_ns
     if not has_ended[is_old].all():
         return bool(has_ended[is_latest].any())
     return bool(is_latest.any() and has_ended[is_latest].all())
@@ -145,19 +134,19 @@ def _serves_to_the_end(table: Table, window: Window) -> bool:
 
 def silence_ms(run: SiteRun) -> float:
     """The longest gap between responses while an operation was in flight. If it never ends, this is a lower bound."""
-    clipped = response_gaps(run.table, run.window)
-    begin, end = whole_gaps(run.table, run.window, clipped)
+    clipped = response_gaps(run.operations, run.window)
+    begin, end = whole_gaps(run.operations, run.window, clipped)
     return int((end - begin).max(initial=0)) / NS_PER_MS
 
 
 def unanswered(run: SiteRun) -> int:
     """The number of operations without a response, excluding those of crashed clients."""
-    return int(((column(run.table, "answered_ns") == NEVER) & (column(run.table, "given_up_ns") == NEVER)).sum())
+    return int((~run.operations.is_answered & ~run.operations.is_given_up).sum())
 
 
 def given_up(run: SiteRun) -> int:
     """The number of operations that were in flight when their clients crashed."""
-    return int((column(run.table, "given_up_ns") != NEVER).sum())
+    return int(run.operations.is_given_up.sum())
 
 
 def mean(values: Sequence[float]) -> float:
@@ -204,9 +193,9 @@ SITE_METRICS: Final[Mapping[str, SiteMetric]] = {
 Values: TypeAlias = dict[str, float | None]
 
 
-def site_metrics(table: Table, window: Window, *, open_loop: bool) -> Values:
+def site_metrics(operations: Operations, window: Window, *, open_loop: bool) -> Values:
     """Compute all metrics for the operations of one site, or all sites, in one run."""
-    return {name: metric.of(SiteRun(table, window, open_loop)) for name, metric in SITE_METRICS.items()}
+    return {name: metric.of(SiteRun(operations, window, open_loop)) for name, metric in SITE_METRICS.items()}
 
 
 def over_runs(found: Sequence[Values]) -> Values:

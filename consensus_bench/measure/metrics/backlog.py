@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from consensus_bench.measure.metrics.latency import NS_PER_S, Window, column, due_within, latencies_ns, with_stalls
-from consensus_bench.simulation.operations import NEVER
+from consensus_bench.measure.metrics.latency import NS_PER_S, with_stalls
+from consensus_bench.measure.operations import Operations, Window
 
 if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
 
-    from consensus_bench.measure.metrics.latency import Table
+    from consensus_bench.measure.operations import Integers
 
 TOLERANCE: Final = 0.01
 """To be significant, the backlog's growth must exceed this fraction of the arrivals."""
@@ -48,7 +48,7 @@ class Backlog(msgspec.Struct, frozen=True):
         return self.grows or self.starves_key
 
 
-def backlog(table: Table, window: Window) -> Backlog:
+def backlog(operations: Operations, window: Window) -> Backlog:
     """Estimate the arrival and completion rates in ``window`` by linear regression on their cumulative counts.
 
     Each site's arrival times are first shifted by its median latency. Random bursts then appear in both counts at the
@@ -56,10 +56,9 @@ def backlog(table: Table, window: Window) -> Backlog:
     """
     import numpy as np
 
-    delay_ns = _site_medians_ns(table, window)
-    response_ns = column(table, "answered_ns")
-    shifted_arrivals_ns = np.sort(column(table, "due_ns") + delay_ns)
-    completions_ns = np.sort(response_ns[response_ns != NEVER])
+    delay_ns = _site_medians_ns(operations, window)
+    shifted_arrivals_ns = np.sort(operations.due_ns + delay_ns)
+    completions_ns = np.sort(operations.answered_ns[operations.is_answered])
 
     # A run begins at time 0, so the slowest site has no shifted arrivals until its delay has passed.
     all_sites_arrive_ns = delay_ns.max(initial=0)
@@ -71,20 +70,19 @@ def backlog(table: Table, window: Window) -> Backlog:
 
     inflow = _slope(seconds, arrived)
     grows = _keeps_growing(seconds, arrived - completed, inflow)
-    starves_key = _starves_key(table, window)
-    if (grows or starves_key) and with_stalls(window, table).stalled:
+    starves_key = _starves_key(operations, window)
+    if (grows or starves_key) and with_stalls(window, operations).stalled:
         grows = starves_key = False
     return Backlog(inflow, _slope(seconds, completed), grows, starves_key)
 
 
-def _starves_key(table: Table, window: Window) -> bool:
+def _starves_key(operations: Operations, window: Window) -> bool:
     """Compare the responses per arrival of the most frequent key with those of the others, within ``window``."""
     import numpy as np
 
-    key = column(table, "key")
-    response_ns = column(table, "answered_ns")
-    arrives = due_within(table, window)
-    completes = (response_ns >= window.start_ns) & (response_ns < window.end_ns)
+    key = operations.key
+    arrives = window.covers(operations.due_ns)
+    completes = window.covers(operations.answered_ns)
     keys, counts = np.unique(key[arrives], return_counts=True)
     if len(keys) < 2 or counts.max() < _MIN_KEY_OPERATIONS:
         return False
@@ -95,17 +93,16 @@ def _starves_key(table: Table, window: Window) -> bool:
     return bool(hot_share < _STARVED * min(1.0, other_share))
 
 
-def _site_medians_ns(table: Table, window: Window) -> Table:
+def _site_medians_ns(operations: Operations, window: Window) -> Integers:
     """For each operation, the median latency at its site until the middle of ``window``, or 0 if there is none."""
     import numpy as np
 
-    site = column(table, "site")
-    response_ns = column(table, "answered_ns")
-    latency_ns = latencies_ns(table, "execute")
+    site = operations.site
+    latency_ns = operations.latency_ns
     middle_ns = (window.start_ns + window.end_ns) // 2
-    early = (response_ns != NEVER) & (response_ns < middle_ns)
+    early = operations.is_answered & (operations.answered_ns < middle_ns)
 
-    medians_ns = np.zeros_like(column(table, "due_ns"))
+    medians_ns = np.zeros_like(operations.due_ns)
     for number in np.unique(site[early]):
         at_site = site == number
         medians_ns[at_site] = np.median(latency_ns[early & at_site])
@@ -124,6 +121,6 @@ def _keeps_growing(seconds: NDArray[np.float64], queued: NDArray[np.int64], infl
     return significant and not levels_off
 
 
-def _slope(seconds: NDArray[np.float64], counts: Table) -> float:
+def _slope(seconds: NDArray[np.float64], counts: Integers) -> float:
     centred = seconds - seconds.mean()
     return float((centred * (counts - counts[0])).sum() / (centred**2).sum())

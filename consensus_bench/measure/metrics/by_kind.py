@@ -16,18 +16,15 @@ from consensus_bench.measure.metrics.latency import (
     NS_PER_S,
     Latencies,
     LatencySamples,
-    Window,
-    column,
     latency_samples,
     pooled,
     summarise,
     with_stalls,
 )
-from consensus_bench.simulation.operations import KIND_CODES
+from consensus_bench.measure.operations import Operations, Window
 
 if TYPE_CHECKING:
     from consensus_bench.measure.metrics import latency
-    from consensus_bench.measure.metrics.latency import Mask, Table
     from consensus_bench.simulation.workload import Workload
 
 OPERATION_KINDS: Final = ("read", "write")
@@ -75,15 +72,10 @@ def operations_needed(names: Iterable[str], workload: Workload) -> float:
     return max(((count + 5 * math.sqrt(count) + 10) / share for count, share in needs), default=0.0)
 
 
-def is_of_kind(table: Table, kind: str) -> Mask:
-    """Select the operations of ``kind``."""
-    selected: Mask = (column(table, "kind") == KIND_CODES["get"]) == (kind == "read")
-    return selected
-
-
-def kinds_in(table: Table) -> tuple[str, ...]:
-    """The kinds of which ``table`` has an operation."""
-    return tuple(kind for kind in OPERATION_KINDS if is_of_kind(table, kind).any())
+def kinds_in(operations: Operations) -> tuple[str, ...]:
+    """The kinds that occur among ``operations``."""
+    is_present = {"read": operations.is_read.any(), "write": operations.is_write.any()}
+    return tuple(kind for kind in OPERATION_KINDS if is_present[kind])
 
 
 def for_each_kind(kinds: Collection[str], compute: Callable[[str], _T]) -> dict[str, _T]:
@@ -93,12 +85,12 @@ def for_each_kind(kinds: Collection[str], compute: Callable[[str], _T]) -> dict[
 
 
 def samples_by_kind(
-    table: Table, window: Window, metric: latency.Metric, kinds: Collection[str]
+    operations: Operations, window: Window, metric: latency.Metric, kinds: Collection[str]
 ) -> dict[str, LatencySamples]:
-    """Return the samples of all operations and of each of ``kinds``, which must include every kind in ``table``."""
-    window = with_stalls(window, table)
+    """Return the samples of all ``operations`` and of each of ``kinds``, which must include every kind among them."""
+    window = with_stalls(window, operations)
     found = for_each_kind(
-        kinds, lambda kind: latency_samples(table[is_of_kind(table, kind)] if kind else table, window, metric)
+        kinds, lambda kind: latency_samples(operations.of_kind(kind) if kind else operations, window, metric)
     )
     if len(kinds) > 1:
         found |= {kind: _uncensored_if_rare(found[kind]) for kind in kinds}
@@ -116,13 +108,13 @@ def _uncensored_if_rare(sample: LatencySamples) -> LatencySamples:
     return sample._replace(elapsed_ns=latency_ns, completed=latency_ns >= 0)
 
 
-def latencies_by_kind(table: Table, window: Window) -> dict[str, Latencies]:
+def latencies_by_kind(operations: Operations, window: Window) -> dict[str, Latencies]:
     """Return a run's statistics under "commit", "execute" and their variants for the kinds that it has."""
-    window = with_stalls(window, table)
-    kinds = kinds_in(table)
+    window = with_stalls(window, operations)
+    kinds = kinds_in(operations)
     found = dict[str, Latencies]()
     for metric in METRICS:
-        summaries = summarise_by_kind([samples_by_kind(table, window, metric, kinds)])
+        summaries = summarise_by_kind([samples_by_kind(operations, window, metric, kinds)])
         found |= {prefixed(kind, metric): each for kind, each in summaries.items()}
     return found
 

@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from consensus_bench.measure.metrics.latency import NS_PER_MS, ROUNDING, Window, column, due_within, latencies_ns
+from consensus_bench.measure.metrics.latency import NS_PER_MS, ROUNDING
 from consensus_bench.measure.metrics.weighted import sample_weights
-from consensus_bench.simulation.operations import KIND_CODES, PATHS
+from consensus_bench.measure.operations import Operations, Window
 
 if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
 
-    from consensus_bench.measure.metrics.latency import Mask, Table
+    from consensus_bench.measure.operations import Integers, Mask
 
     _Floats: TypeAlias = NDArray[np.float64]
 
@@ -47,7 +47,7 @@ class SiteMinima(NamedTuple):
 class Samples(NamedTuple):
     """The measured operations of one or more runs. Each field has one value per operation."""
 
-    site: Table
+    site: Integers
     is_write: Mask
     has_conflict: Mask
     is_slow: Mask
@@ -68,7 +68,9 @@ class Parts(NamedTuple):
     other_ms: float
 
 
-def samples_of(table: Table, window: Window, floor_ms: float, *, is_open_loop: bool, logs_reads: bool) -> Samples:
+def samples_of(
+    operations: Operations, window: Window, floor_ms: float, *, is_open_loop: bool, logs_reads: bool
+) -> Samples:
     """Return the samples of a run in which every operation was answered, and some arrived within the ``window``.
 
     An operation has a conflict if another client sent a concurrent one to its key, and either is a write. A read that
@@ -76,30 +78,29 @@ def samples_of(table: Table, window: Window, floor_ms: float, *, is_open_loop: b
     """
     import numpy as np
 
-    is_measured = due_within(table, window)
-    is_write = column(table, "kind") != KIND_CODES["get"]
-    ms = latencies_ns(table, "execute") / NS_PER_MS
+    is_measured = window.covers(operations.due_ns)
+    is_write = operations.is_write
+    ms = operations.latency_ns / NS_PER_MS
     reach_us = round(_REACH * max(floor_ms, float(np.median(ms[is_measured]))) * NS_PER_MS / _NS_PER_US)
 
-    def concurrent(groups: Table) -> Table:
-        due_us = column(table, "due_ns") // _NS_PER_US
+    def concurrent(groups: Integers) -> Integers:
+        due_us = operations.due_ns // _NS_PER_US
         # On this line, the groups lie so far apart that none reaches into the next.
         places = _numbered(groups) * (int(due_us.max()) + reach_us + 1) + due_us
         writes = _count_near(places, places[is_write], reach_us)
         return np.where(is_write, _count_near(places, places, reach_us), writes) if logs_reads else writes
 
-    keys = _numbered(column(table, "key"))
-    clients = column(table, "client")
+    keys = _numbered(operations.key)
+    clients = operations.client
     # In an open loop, one client stands for a whole site, so only the operation itself is discounted.
     own = is_write if is_open_loop else concurrent(keys * (int(clients.max()) + 1) + clients)
     has_conflict = concurrent(keys) > own
 
-    is_slow = column(table, "path") == PATHS.index("slow")
-    commit_ms = latencies_ns(table, "commit") / NS_PER_MS
-    return Samples(column(table, "site"), is_write, has_conflict, is_slow, ms, commit_ms).where(is_measured)
+    commit_ms = operations.commit_latency_ns / NS_PER_MS
+    return Samples(operations.site, is_write, has_conflict, operations.is_slow, ms, commit_ms).where(is_measured)
 
 
-def _numbered(values: Table) -> Table:
+def _numbered(values: Integers) -> Integers:
     """Replace each value by its rank among the distinct ones."""
     import numpy as np
 
@@ -107,7 +108,7 @@ def _numbered(values: Table) -> Table:
     return ranks.astype(np.int64)
 
 
-def _count_near(places: Table, others: Table, reach: int) -> Table:
+def _count_near(places: Integers, others: Integers, reach: int) -> Integers:
     """Count, for each of ``places``, the ``others`` that are at most ``reach`` away."""
     import numpy as np
 
@@ -128,7 +129,7 @@ def split(
     shares: Sequence[float],
     statistic: str,
     *,
-    runs: Table | None = None,
+    runs: Integers | None = None,
 ) -> Parts:
     """Split one of the weighted ``STATISTICS``. If there are several runs, ``runs`` numbers that of each sample."""
     import numpy as np
@@ -148,7 +149,7 @@ def split(
 
 
 def _without_conflicts(
-    samples: Samples, classes: Table, minimum_ms: _Floats, weights: _Floats
+    samples: Samples, classes: Integers, minimum_ms: _Floats, weights: _Floats
 ) -> tuple[_Floats, _Floats]:
     """Return latencies and weights that stand for the same mix of sites and kinds, which ``classes`` numbers.
 

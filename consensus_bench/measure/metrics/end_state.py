@@ -6,13 +6,13 @@ import math
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
-from consensus_bench.measure.metrics.latency import HANDFUL, NS_PER_MS, NS_PER_S, Window, column, due_within
+from consensus_bench.measure.metrics.latency import HANDFUL, NS_PER_MS, NS_PER_S
+from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.simulation.groups.fault_writes import FIRST_KEY
-from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.outage_probes import FIRST_PROBE_KEY
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Mask, Table
+    from consensus_bench.measure.operations import Mask
 
 EndState: TypeAlias = Literal["recovered", "slower", "backlogged", "unsettled", "unstable", "down"]
 STEADY_STATES: Final = ("recovered", "slower")
@@ -32,7 +32,14 @@ SHORTEST_TREND_NS: Final = 3 * NS_PER_S
 
 
 def end_state(
-    table: Table, before: Window, after: Window, rtt_ms: float, *, open_loop: bool, cycle_ns: int = 0, down_ns: int = 0
+    operations: Operations,
+    before: Window,
+    after: Window,
+    rtt_ms: float,
+    *,
+    open_loop: bool,
+    cycle_ns: int = 0,
+    down_ns: int = 0,
 ) -> EndState:
     """Judge the operations of the sites that are not down. ``after`` begins with the last fault.
 
@@ -44,11 +51,11 @@ def end_state(
     """
     span_ns = cycle_ns * math.ceil(NS_PER_S / cycle_ns) if cycle_ns else NS_PER_S
     middle_ns = (after.start_ns + after.end_ns) // 2
-    table = without_lone_retries(table, Window(middle_ns, after.end_ns))
-    last = _latest(table, after.end_ns, span_ns)
+    operations = without_lone_retries(operations, Window(middle_ns, after.end_ns))
+    last = _latest(operations, after.end_ns, span_ns)
 
-    earlier = table[due_within(table, before) & (column(table, "answered_ns") < before.end_ns)]
-    limit_ms = 2 * _usual_ms(earlier, table) + 3 * rtt_ms
+    earlier = operations[before.covers(operations.due_ns) & (operations.answered_ns < before.end_ns)]
+    limit_ms = 2 * _usual_ms(earlier, operations) + 3 * rtt_ms
     if _mean_ms(last) <= limit_ms:
         return "recovered"
     if cycle_ns and _catches_up(last, limit_ms):
@@ -60,24 +67,24 @@ def end_state(
     middle_ns = max(middle_ns, resumed_ns + span_ns)
     ends_ns = _batch_ends(Window(middle_ns - span_ns, after.end_ns), span_ns if cycle_ns else 0)
     has_batches = len(ends_ns) >= _FEWEST_BATCHES
-    if open_loop and due_within(table, Window(middle_ns, after.end_ns)).sum() <= HANDFUL:  # too few for a trend
+    if open_loop and len(operations.due_in(Window(middle_ns, after.end_ns))) <= HANDFUL:  # too few for a trend
         return "unsettled"
-    if open_loop and has_batches and _falls_behind(table, ends_ns):
+    if open_loop and has_batches and _falls_behind(operations, ends_ns):
         return "backlogged"
 
-    trend = latency_trend(_latest(table, middle_ns, span_ns), last)
-    if trend and has_batches and _only_fluctuates(table, ends_ns):
+    trend = latency_trend(_latest(operations, middle_ns, span_ns), last)
+    if trend and has_batches and _only_fluctuates(operations, ends_ns):
         return "slower"
     if trend > 0 and open_loop:
         return "backlogged"
     return "unsettled" if trend < 0 or math.isinf(_mean_ms(last)) else "slower"
 
 
-def _usual_ms(earlier: Table, table: Table) -> float:
-    """Return the mean of the ``earlier`` operations. Without any, the quickest of ``table`` stands in."""
-    served = earlier[column(earlier, "answered_ns") != NEVER]
-    later = table[column(table, "answered_ns") != NEVER]
-    return _mean_ms(served) if len(served) or not len(later) else float(_waits_ns(later).min()) / NS_PER_MS
+def _usual_ms(earlier: Operations, operations: Operations) -> float:
+    """Return the mean of the ``earlier`` operations. Without any, the quickest of ``operations`` stands in."""
+    served = earlier[earlier.is_answered]
+    later = operations[operations.is_answered]
+    return _mean_ms(served) if len(served) or not len(later) else float(later.latency_ns.min()) / NS_PER_MS
 
 
 def _batch_ends(window: Window, cycle_ns: int) -> range:
@@ -87,21 +94,21 @@ def _batch_ends(window: Window, cycle_ns: int) -> range:
     return range(window.start_ns + length_ns % batch_ns + batch_ns, window.end_ns + 1, batch_ns)
 
 
-def _falls_behind(table: Table, ends_ns: range) -> bool:
+def _falls_behind(operations: Operations, ends_ns: range) -> bool:
     """Whether the backlog grows steadily. The latencies can hide that, because retries reorder a long queue."""
-    backlogs = [_backlog(table, end_ns) for end_ns in ends_ns]
-    offered = int(due_within(table, Window(ends_ns[0], ends_ns[-1])).sum())
+    backlogs = [_backlog(operations, end_ns) for end_ns in ends_ns]
+    offered = len(operations.due_in(Window(ends_ns[0], ends_ns[-1])))
     return backlogs[-1] - backlogs[0] > _LEAST_UNSERVED * offered and _has_slope(backlogs)
 
 
-def _only_fluctuates(table: Table, ends_ns: range) -> bool:
+def _only_fluctuates(operations: Operations, ends_ns: range) -> bool:
     """Whether the batches' mean latencies show neither a slope nor a step.
 
     Operations that share an fsync or a round are not independent, so two seconds can differ widely by chance.
     """
     import numpy as np
 
-    means_ms = [_mean_ms(_latest(table, end_ns, ends_ns.step)) for end_ns in ends_ns]
+    means_ms = [_mean_ms(_latest(operations, end_ns, ends_ns.step)) for end_ns in ends_ns]
     if math.inf in means_ms:
         return False
     changes_ms = np.abs(np.diff(means_ms))
@@ -109,10 +116,9 @@ def _only_fluctuates(table: Table, ends_ns: range) -> bool:
     return not has_step and not _has_slope(means_ms)
 
 
-def _backlog(table: Table, at_ns: int) -> int:
-    answered_ns = column(table, "answered_ns")
-    is_open = (answered_ns == NEVER) | (answered_ns >= at_ns)
-    return int((is_open & (column(table, "due_ns") < at_ns)).sum())
+def _backlog(operations: Operations, at_ns: int) -> int:
+    is_open = ~operations.is_answered | (operations.answered_ns >= at_ns)
+    return int((is_open & (operations.due_ns < at_ns)).sum())
 
 
 def _has_slope(values: Sequence[float]) -> bool:
@@ -122,7 +128,7 @@ def _has_slope(values: Sequence[float]) -> bool:
     return bool(abs(slope) >= _SLOPE_ERRORS * math.sqrt(covariance[0, 0]))
 
 
-def latency_trend(earlier: Table, later: Table, least: float = _LEAST_CHANGE) -> int:
+def latency_trend(earlier: Operations, later: Operations, least: float = _LEAST_CHANGE) -> int:
     """Return 1 if the ``later`` operations take significantly longer on average, -1 if shorter, and otherwise 0.
 
     The change must also exceed the share ``least`` of the earlier mean.
@@ -135,18 +141,17 @@ def latency_trend(earlier: Table, later: Table, least: float = _LEAST_CHANGE) ->
         return -1
 
     change_ms = _mean_ms(later) - _mean_ms(earlier)
-    error_ms = math.sqrt(sum(_waits_ns(rows).var() / len(rows) for rows in (earlier, later))) / NS_PER_MS
+    error_ms = math.sqrt(sum(rows.latency_ns.var() / len(rows) for rows in (earlier, later))) / NS_PER_MS
     if abs(change_ms) <= max(least * _mean_ms(earlier), _LEAST_CHANGE_MS, _STANDARD_ERRORS * error_ms):
         return 0
     return 1 if change_ms > 0 else -1
 
 
-def drained_ns(table: Table, window: Window) -> int:
+def drained_ns(operations: Operations, window: Window) -> int:
     """Return when a backlog at the start of ``window`` has drained, or its end if no two seconds show that."""
 
-    def second_from(start_ns: int) -> Table:
-        rows: Table = table[due_within(table, Window(start_ns, start_ns + NS_PER_S))]
-        return rows
+    def second_from(start_ns: int) -> Operations:
+        return operations.due_in(Window(start_ns, start_ns + NS_PER_S))
 
     last_ns = window.end_ns - NS_PER_S
     first, middle, last = map(second_from, (window.start_ns, (window.start_ns + last_ns) // 2, last_ns))
@@ -157,13 +162,13 @@ def drained_ns(table: Table, window: Window) -> int:
     return next((at_ns for at_ns in starts_ns if latency_trend(second_from(at_ns), last, 0) >= 0), window.end_ns)
 
 
-def are_probes(table: Table) -> Mask:
+def are_probes(operations: Operations) -> Mask:
     """Mark the probe requests that were added to a light load."""
-    keys = column(table, "key")
+    keys = operations.key
     return (keys >= FIRST_PROBE_KEY) & (keys < FIRST_KEY)
 
 
-def without_lone_retries(table: Table, window: Window) -> Table:
+def without_lone_retries(operations: Operations, window: Window) -> Operations:
     """Leave out the only retry in ``window`` of a client that is otherwise served.
 
     Such a client tries a nearer replica at growing intervals, and the last try may fall at the end of the trial. Beside
@@ -171,39 +176,33 @@ def without_lone_retries(table: Table, window: Window) -> Table:
     """
     import numpy as np
 
-    client = column(table, "client")
-    is_served = due_within(table, window) & (column(table, "answered_ns") != NEVER)
-    is_retried = is_served & (column(table, "attempts") > 1)
+    client = operations.client
+    is_served = window.covers(operations.due_ns) & operations.is_answered
+    is_retried = is_served & operations.is_retried
     retrying, retries = np.unique(client[is_retried], return_counts=True)
     lone = np.intersect1d(retrying[retries == 1], client[is_served & ~is_retried])
-    is_probe = are_probes(table)
+    is_probe = are_probes(operations)
     is_quiet = is_probe.any() & ~is_probe
-    rows: Table = table[~(is_retried & (np.isin(client, lone) | is_quiet))]
-    return rows
+    return operations[~(is_retried & (np.isin(client, lone) | is_quiet))]
 
 
-def _catches_up(cycle: Table, limit_ms: float) -> bool:
+def _catches_up(cycle: Operations, limit_ms: float) -> bool:
     """Whether the latency is back within ``limit_ms`` for a quarter of the operations of a ``cycle``."""
     import numpy as np
 
-    quarters = np.array_split(cycle[column(cycle, "due_ns").argsort()], 4)
+    quarters = [cycle[rows] for rows in np.array_split(cycle.due_ns.argsort(), 4)]
     return any(len(rows) and _mean_ms(rows) <= limit_ms for rows in quarters)
 
 
-def _latest(table: Table, end_ns: int, span_ns: int) -> Table:
+def _latest(operations: Operations, end_ns: int, span_ns: int) -> Operations:
     """Return the operations that were issued in the ``span_ns`` up to the last one before ``end_ns``."""
-    due_ns = column(table, "due_ns")
+    due_ns = operations.due_ns
     last_ns = int(due_ns[due_ns < end_ns].max(initial=0))
-    rows: Table = table[due_within(table, Window(last_ns - span_ns, end_ns))]
-    return rows
+    return operations.due_in(Window(last_ns - span_ns, end_ns))
 
 
-def _mean_ms(table: Table) -> float:
+def _mean_ms(operations: Operations) -> float:
     """The mean latency, which is infinite if an operation got no response, and 0 without operations."""
-    if (column(table, "answered_ns") == NEVER).any():
+    if not operations.is_answered.all():
         return math.inf
-    return float(_waits_ns(table).mean()) / NS_PER_MS if len(table) else 0.0
-
-
-def _waits_ns(table: Table) -> Table:
-    return column(table, "answered_ns") - column(table, "due_ns")
+    return float(operations.latency_ns.mean()) / NS_PER_MS if len(operations) else 0.0

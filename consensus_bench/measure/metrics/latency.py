@@ -19,17 +19,13 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 import msgspec
 
 from consensus_bench.measure.metrics.stalls import only_stalled
-from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.measure.operations import Operations, Window
 
 if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
 
-    from consensus_bench.simulation.world_state import Settings
-
-    Table: TypeAlias = NDArray[np.int64]
-    """One row per operation, with the columns of ``simulation.operations.COLUMNS``."""
-    Mask: TypeAlias = NDArray[np.bool_]
+    from consensus_bench.measure.operations import Integers, Mask
 
 Metric: TypeAlias = Literal["commit", "execute"]
 METRICS: Final[tuple[Metric, ...]] = ("commit", "execute")
@@ -62,31 +58,6 @@ def rounded(value: float) -> str:
     return f"{value:,.{max(0, digits)}f}"
 
 
-class Window(msgspec.Struct, frozen=True):
-    """The measurement window of a run, in ns of simulated time."""
-
-    start_ns: int
-    end_ns: int
-    replayed: bool = False
-    """Whether the workload is a recorded trace. A trace has a fixed end, so its latencies are not censored."""
-    stalled: bool | None = None
-    """Whether stalls account for the run's high latencies, which are then not censored. None if not yet determined."""
-    rising: bool = False
-    """Whether the backlog of the whole run grows. It is determined together with ``stalled``."""
-
-    @property
-    def seconds(self) -> float:
-        """The length of the window."""
-        return (self.end_ns - self.start_ns) / NS_PER_S
-
-
-def window_of(settings: Settings) -> Window:
-    """The measurement window of a run."""
-    start_ns = round(settings.warmup_s * NS_PER_S)
-    end_ns = round(settings.duration_s * NS_PER_S)
-    return Window(start_ns, end_ns, replayed=settings.workload.keys == "trace")
-
-
 class Latencies(msgspec.Struct, frozen=True):
     """Latency statistics in ms. A value is None without samples, and infinite if it grows with the run's length.
 
@@ -108,11 +79,11 @@ class Latencies(msgspec.Struct, frozen=True):
 class LatencySamples(NamedTuple):
     """The latency samples of one or more runs, censored at the end of the load."""
 
-    elapsed_ns: Table
+    elapsed_ns: Integers
     """Each operation's latency or, for a censored sample, its time in flight until it was censored."""
     completed: Mask
     """False for a censored sample: the operation was in flight when the load ended, or its client crashed."""
-    latency_ns: Table
+    latency_ns: Integers
     """The uncensored latencies of all completed operations."""
     interval_ns: int
     """The length of one run's measurement window."""
@@ -124,111 +95,74 @@ class LatencySamples(NamedTuple):
     """The samples as if the run had ended halfway through the window. They show whether a statistic grows with time."""
 
 
-def column(table: Table, name: str) -> Table:
-    """One column of a table of operations."""
-    values: Table = table[:, COLUMNS.index(name)]
-    return values
-
-
-def due_within(table: Table, window: Window) -> Mask:
-    """Select the operations that arrived within the window, whether or not they completed."""
-    due = column(table, "due_ns")
-    within: Mask = (due >= window.start_ns) & (due < window.end_ns)
-    return within
-
-
-def measured(table: Table, window: Window) -> Table:
-    """The completed operations that arrived within the window."""
-    rows: Table = table[due_within(table, window) & (column(table, "answered_ns") != NEVER)]
-    return rows
-
-
-def latencies_ns(table: Table, metric: Metric) -> Table:
-    """The latency of each completed operation, measured from its scheduled arrival.
-
-    Response time ends when the client receives the response. Commit latency excludes the time between commit and
-    execution at the responding replica.
-    """
-    latency = column(table, "answered_ns") - column(table, "due_ns")
-    if metric == "commit":
-        latency = latency - (column(table, "executed_ns") - column(table, "committed_ns"))
-    return latency
-
-
-def throughput(table: Table, window: Window) -> float:
-    """Completions per second within the window."""
-    response_ns = column(table, "answered_ns")
-    return int(((response_ns >= window.start_ns) & (response_ns < window.end_ns)).sum()) / window.seconds
-
-
-def with_stalls(window: Window, table: Table) -> Window:
+def with_stalls(window: Window, operations: Operations) -> Window:
     """Determine ``stalled``. Do so before selecting a site, whose operations may wait for another site's stall."""
     if window.stalled is not None:
         return window
-    issued = table[column(table, "due_ns") < window.end_ns]
-    looks_stalled = only_stalled(issued, window.end_ns, window.start_ns) or _only_retries_wait(table, window)
-    stalled = looks_stalled and not _grows_before_slowest(table, window)
-    return msgspec.structs.replace(window, stalled=stalled, rising=not stalled and _backlog_grows(table, window))
+    issued = operations[operations.due_ns < window.end_ns]
+    looks_stalled = only_stalled(issued, window.end_ns, window.start_ns) or _only_retries_wait(operations, window)
+    stalled = looks_stalled and not _grows_before_slowest(operations, window)
+    return msgspec.structs.replace(window, stalled=stalled, rising=not stalled and _backlog_grows(operations, window))
 
 
-def _only_retries_wait(table: Table, window: Window) -> bool:
+def _only_retries_wait(operations: Operations, window: Window) -> bool:
     """Whether a light run ends with a handful of operations in flight, some retried, and all get their response.
 
     If a site has only such operations, nothing shows how quick it is otherwise. A client that waits throughout the
     window has none at all, so its wait would go unseen.
     """
-    if ((column(table, "due_ns") < window.start_ns) & (column(table, "answered_ns") >= window.end_ns)).any():
+    if ((operations.due_ns < window.start_ns) & (operations.answered_ns >= window.end_ns)).any():
         return False
 
-    rows = table[due_within(table, window)]
-    answered_ns = column(rows, "answered_ns")
-    waiting = rows[answered_ns >= window.end_ns]
+    rows = operations.due_in(window)
+    waiting = rows[rows.answered_ns >= window.end_ns]
     is_light = len(rows) < _LIGHT_RUN and len(waiting) <= HANDFUL
-    return is_light and bool((answered_ns != NEVER).all() and (column(waiting, "attempts") > 1).any())
+    return is_light and bool(rows.is_answered.all() and waiting.is_retried.any())
 
 
-def latency_samples(table: Table, window: Window, metric: Metric) -> LatencySamples:
+def latency_samples(operations: Operations, window: Window, metric: Metric) -> LatencySamples:
     """Return the latency samples of the operations that arrived within ``window``, which ends when the load does."""
-    if window.replayed or with_stalls(window, table).stalled:
-        drained_ns = int(column(table, "answered_ns").max(initial=window.end_ns)) + 1
-        return _censored_samples(table, Window(window.start_ns, drained_ns), metric, None)
+    if window.replayed or with_stalls(window, operations).stalled:
+        drained_ns = int(operations.answered_ns.max(initial=window.end_ns)) + 1
+        return _censored_samples(operations, Window(window.start_ns, drained_ns), metric, None)
     middle = Window(window.start_ns, (window.start_ns + window.end_ns) // 2)
-    half = _censored_samples(table, middle, metric, None)
-    return _censored_samples(table, window, metric, half)
+    half = _censored_samples(operations, middle, metric, None)
+    return _censored_samples(operations, window, metric, half)
 
 
-def _censored_samples(table: Table, window: Window, metric: Metric, half: LatencySamples | None) -> LatencySamples:
+def _censored_samples(
+    operations: Operations, window: Window, metric: Metric, half: LatencySamples | None
+) -> LatencySamples:
     import numpy as np
 
-    rows = table[due_within(table, window)]
-    due = column(rows, "due_ns")
-    abandoned_ns = column(rows, "given_up_ns")
-    has_response = column(rows, "answered_ns") != NEVER
-    end = due + latencies_ns(rows, metric)
+    rows = operations.due_in(window)
+    due = rows.due_ns
+    has_response = rows.is_answered
+    end = due + (rows.commit_latency_ns if metric == "commit" else rows.latency_ns)
     completed = has_response & (end < window.end_ns)
-    censored_at = np.where(abandoned_ns == NEVER, window.end_ns, np.minimum(abandoned_ns, window.end_ns))
+    censored_at = np.where(rows.is_given_up, np.minimum(rows.given_up_ns, window.end_ns), window.end_ns)
     return LatencySamples(
         elapsed_ns=np.where(completed, end, censored_at) - due,
         completed=completed,
         latency_ns=(end - due)[has_response],
         interval_ns=window.end_ns - window.start_ns,
-        rising=half is not None and _backlog_grows(table, window),
+        rising=half is not None and _backlog_grows(operations, window),
         steady=half is not None and _is_steady(rows[completed]),
         half=half,
     )
 
 
-def _is_steady(completed: Table) -> bool:
+def _is_steady(completed: Operations) -> bool:
     import numpy as np
 
-    client = column(completed, "client")
-    at = column(completed, "answered_ns")
+    client = completed.client
+    at = completed.answered_ns
     order = np.lexsort((at, client))
     same_client = np.diff(client[order]) == 0
     return bool((np.diff(at[order])[same_client] < NS_PER_S).all())
 
 
-def _backlog_grows(table: Table, window: Window) -> bool:
+def _backlog_grows(operations: Operations, window: Window) -> bool:
     """Whether the backlog grows throughout the window, or significantly in each of its last three quarters.
 
     One site has few operations, so if the whole run's backlog grows, only its growth over the three quarters together
@@ -239,42 +173,42 @@ def _backlog_grows(table: Table, window: Window) -> bool:
     """
     import numpy as np
 
-    if _grows_throughout(table, window):
+    if _grows_throughout(operations, window):
         return True
 
-    later = _in_flight_by_quarter(table, window)[1:]
+    later = _in_flight_by_quarter(operations, window)[1:]
     if window.rising and (np.diff(later) > 0).all():
         later = later[[0, -1]]
     return bool((_growth_scores(later) > _SIGNIFICANT).all())
 
 
-def _grows_before_slowest(table: Table, window: Window) -> bool:
+def _grows_before_slowest(operations: Operations, window: Window) -> bool:
     """Whether a queue has grown before the slowest operation arrives. An overload can itself cause an election."""
-    rows = measured(table, window)
-    slowest = latencies_ns(rows, "execute").argmax()
-    before = Window(window.start_ns, int(column(rows, "due_ns")[slowest]))
-    return _grows_throughout(table, before)
+    rows = operations.measured(window)
+    slowest = rows.latency_ns.argmax()
+    before = Window(window.start_ns, int(rows.due_ns[slowest]))
+    return _grows_throughout(operations, before)
 
 
-def _in_flight_by_quarter(table: Table, window: Window) -> Table:
+def _in_flight_by_quarter(operations: Operations, window: Window) -> Integers:
     """Count the operations in flight at the window's start, and at the end of each quarter."""
     import numpy as np
 
-    due = np.sort(column(table, "due_ns"))
-    response_ns = np.sort(column(table, "answered_ns")[column(table, "answered_ns") != NEVER])
+    due = np.sort(operations.due_ns)
+    response_ns = np.sort(operations.answered_ns[operations.is_answered])
     times = np.linspace(window.start_ns, window.end_ns, 5)
-    in_flight: Table = np.searchsorted(due, times) - np.searchsorted(response_ns, times)
+    in_flight: Integers = np.searchsorted(due, times) - np.searchsorted(response_ns, times)
     return in_flight
 
 
-def _grows_throughout(table: Table, window: Window) -> bool:
+def _grows_throughout(operations: Operations, window: Window) -> bool:
     """Whether a queue grows in every quarter, and significantly in the two weakest together."""
-    weakest, second, *_ = sorted(_growth_scores(_in_flight_by_quarter(table, window)))
+    weakest, second, *_ = sorted(_growth_scores(_in_flight_by_quarter(operations, window)))
     piles_up = weakest > 0 and (weakest + second) / math.sqrt(2) > _SIGNIFICANT
-    return bool(piles_up) and _later_arrivals_wait_longer(table, window)
+    return bool(piles_up) and _later_arrivals_wait_longer(operations, window)
 
 
-def _later_arrivals_wait_longer(table: Table, window: Window) -> bool:
+def _later_arrivals_wait_longer(operations: Operations, window: Window) -> bool:
     """They do in a growing queue, but not when they wait for a timeout or for the end of an outage.
 
     The last quarter is left out, because a queue may drain faster once the load has ended.
@@ -282,15 +216,15 @@ def _later_arrivals_wait_longer(table: Table, window: Window) -> bool:
     import numpy as np
 
     times = np.linspace(window.start_ns, window.end_ns, 5, dtype=np.int64)
-    quarters = [measured(table, Window(start_ns, end_ns)) for start_ns, end_ns in pairwise(times[:-1])]
+    quarters = [operations.measured(Window(start_ns, end_ns)) for start_ns, end_ns in pairwise(times[:-1])]
     if not all(map(len, quarters)):
         return False
 
-    medians_ns = [np.median(latencies_ns(rows, "execute")) for rows in quarters]
+    medians_ns = [np.median(rows.latency_ns) for rows in quarters]
     return all(later > GROWTH * earlier for earlier, later in pairwise(medians_ns))
 
 
-def _growth_scores(counts: Table) -> NDArray[np.float64]:
+def _growth_scores(counts: Integers) -> NDArray[np.float64]:
     """Return the growth between consecutive Poisson counts, in standard deviations."""
     import numpy as np
 
@@ -315,7 +249,7 @@ def pooled(samples: Sequence[LatencySamples]) -> LatencySamples:
     )
 
 
-def survival_curve(elapsed_ns: Table, completed: Mask) -> tuple[Table, NDArray[np.float64]]:
+def survival_curve(elapsed_ns: Integers, completed: Mask) -> tuple[Integers, NDArray[np.float64]]:
     """The sorted samples and the Kaplan-Meier estimate of the survival function at each."""
     import numpy as np
 
@@ -364,7 +298,7 @@ def weighted_percentiles_ms(
     return [int(latency_ns[rank]) / NS_PER_MS if rank < len(latency_ns) else math.inf for rank in ranks]
 
 
-def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) -> tuple[Table, NDArray[np.float64]]:
+def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) -> tuple[Integers, NDArray[np.float64]]:
     """Return the sorted latencies of ``samples``, and the fraction of their mixture up to each."""
     import numpy as np
 
@@ -384,7 +318,7 @@ def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) ->
     return latency_ns[order], np.concatenate(masses)[order].cumsum() / total_share
 
 
-def latency_curve(sample: LatencySamples) -> tuple[Table, NDArray[np.float64]]:
+def latency_curve(sample: LatencySamples) -> tuple[Integers, NDArray[np.float64]]:
     """Return the ``survival_curve`` of the completed operations or, if some are stuck, of the censored samples."""
     is_censored = not len(sample.latency_ns)
     if len(sample.elapsed_ns) and not is_censored:
@@ -395,7 +329,7 @@ def latency_curve(sample: LatencySamples) -> tuple[Table, NDArray[np.float64]]:
     return survival_curve(sample.latency_ns, sample.latency_ns >= 0)
 
 
-def _summary_ms(elapsed_ns: Table, completed: Mask, *, rising: bool) -> tuple[list[float], float]:
+def _summary_ms(elapsed_ns: Integers, completed: Mask, *, rising: bool) -> tuple[list[float], float]:
     """Return the mean, percentiles and maximum, and the fraction of stuck operations.
 
     If the backlog is ``rising``, every operation in flight at the end counts as stuck.
@@ -413,11 +347,3 @@ def _summary_ms(elapsed_ns: Table, completed: Mask, *, rising: bool) -> tuple[li
     percentiles = [int(ordered[rank]) / NS_PER_MS if rank < len(ordered) else max_ms for rank in ranks]
     mean_ms = math.inf if stuck and unfinished * longest_ns > MAX_STUCK_CONTRIBUTION * mean_ns else mean_ns / NS_PER_MS
     return [mean_ms, *percentiles, max_ms], unfinished if stuck else 0.0
-
-
-def fast_share(table: Table) -> float | None:
-    """The fraction of operations on the fast path, among those with a known path. None if there are none."""
-    path = column(table, "path")
-    fast = int((path == 1).sum())
-    slow = int((path == 2).sum())
-    return fast / (fast + slow) if fast + slow else None

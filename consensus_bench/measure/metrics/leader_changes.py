@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from consensus_bench.measure.metrics.latency import Window
+from consensus_bench.measure.operations import Window
 
 
 def changes_within(

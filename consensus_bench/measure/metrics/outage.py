@@ -9,22 +9,15 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.measure.metrics.availability import ending_ns, response_gaps, whole_gaps
-from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, is_of_kind, prefixed
+from consensus_bench.measure.metrics.availability import response_gaps, whole_gaps
+from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.measure.metrics.end_state import are_probes, drained_ns, without_lone_retries
-from consensus_bench.measure.metrics.latency import (
-    NS_PER_MS,
-    NS_PER_S,
-    Window,
-    column,
-    latencies_ns,
-    measured,
-    throughput,
-)
+from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.simulation.operations import NEVER
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
+    from consensus_bench.measure.operations import Integers
 
 DELAYED_NS: Final = NS_PER_S
 """An operation that takes longer than this counts as delayed."""
@@ -43,7 +36,7 @@ class Outage(msgspec.Struct, frozen=True):
 
     - ``unavailable_ms``: the longest gap between responses that ended after the fault. It is a lower bound if the
       outage was ``ongoing`` at the end of the run.
-    - ``downtime_ms``: see failover/downtime.py. It needs the trial's events, so ``outage`` leaves it out.
+    - ``downtime_ms``: see downtime.py. It needs the trial's events, so ``outage`` leaves it out.
     - ``usual_ms``: the longest gap before the fault.
     - ``recovered_ms``: the time from the fault to the start of the first one-second window in which throughput reaches
       90 % of the lower of ``before_ops`` and ``after_ops``. The lower is used because closed-loop clients never regain
@@ -95,7 +88,7 @@ class Outage(msgspec.Struct, frozen=True):
 
 
 def outage(
-    table: Table,
+    operations: Operations,
     window: Window,
     fault_ns: int,
     settled_ns: int = 0,
@@ -104,7 +97,7 @@ def outage(
     hangs: bool = False,
     skips_probes: bool = False,
 ) -> Outage:
-    """Measure the impact on the operations in ``table`` of a fault at ``fault_ns``, which lies within ``window``.
+    """Measure the impact on ``operations`` of a fault at ``fault_ns``, which lies within ``window``.
 
     Latency and throughput after the fault are not measured before ``settled_ns``. If the fault leaves a backlog that
     ``drains``, they also exclude the operations that queue behind it. If a replica ``hangs`` for good, the latency
@@ -114,27 +107,27 @@ def outage(
 
     before = Window(window.start_ns, fault_ns)
     second_half = Window((fault_ns + window.end_ns) // 2, window.end_ns)
-    steady = _steady_window(table, window, fault_ns, max(second_half.start_ns, settled_ns), drains)
+    steady = _steady_window(operations, window, fault_ns, max(second_half.start_ns, settled_ns), drains)
 
-    before_ops = throughput(table, before)
+    before_ops = operations.throughput(before)
     if steady is None:
         after_ops = None
-        lower_ops = min(before_ops, throughput(table, second_half))
-        operations_after = table[:0]
+        lower_ops = min(before_ops, operations.throughput(second_half))
+        operations_after = operations[:0]
     else:
-        after_ops = throughput(table, steady)
+        after_ops = operations.throughput(steady)
         lower_ops = min(before_ops, after_ops)
-        operations_after = measured(without_lone_retries(table, steady) if hangs else table, steady)
-    means = _means_by_kind(_answered_within(table, before), operations_after, skips_probes)
+        operations_after = (without_lone_retries(operations, steady) if hangs else operations).measured(steady)
+    means = _means_by_kind(_answered_within(operations, before), operations_after, skips_probes)
 
-    writes = table[is_of_kind(table, "write")]
-    gaps = _gaps(table, window, fault_ns)
-    write_gaps = gaps if len(writes) == len(table) else _gaps(writes, window, fault_ns)
+    writes = operations.of_kind("write")
+    gaps = _gaps(operations, window, fault_ns)
+    write_gaps = gaps if len(writes) == len(operations) else _gaps(writes, window, fault_ns)
 
-    response_ns = column(table, "answered_ns")
-    completions = np.sort(response_ns[(response_ns >= window.start_ns) & (response_ns < window.end_ns)])
-    delays_ns = _execution_delays_ns(table[response_ns >= fault_ns])
-    waits = _waits(table, window, fault_ns)
+    response_ns = operations.answered_ns
+    completions = np.sort(response_ns[window.covers(response_ns)])
+    delays_ns = _execution_delays_ns(operations[response_ns >= fault_ns])
+    waits = _waits(operations, window, fault_ns)
 
     return Outage(
         unavailable_ms=gaps.longest_ms,
@@ -144,7 +137,7 @@ def outage(
         waited=waits.waited,
         failed=waits.failed,
         given_up=waits.given_up,
-        retried=int((column(table, "attempts") > 1).sum()),
+        retried=int(operations.is_retried.sum()),
         held=int((delays_ns > DELAYED_NS).sum()),
         held_ms=int(delays_ns.max(initial=0)) / NS_PER_MS,
         before_ops=before_ops,
@@ -159,14 +152,15 @@ def outage(
     )
 
 
-def _steady_window(table: Table, window: Window, fault_ns: int, earliest_ns: int, drains: bool) -> Window | None:
+def _steady_window(
+    operations: Operations, window: Window, fault_ns: int, earliest_ns: int, drains: bool
+) -> Window | None:
     """The rest of ``window`` after ``earliest_ns`` and every site's recovery, or None if it is too short to measure."""
     import numpy as np
 
     if window.end_ns - earliest_ns < MIN_STEADY_NS:  # as in most trials that end soon after the recovery
         return None
-    sites = column(table, "site")
-    by_site = [table[sites == site] for site in np.unique(sites)]
+    by_site = [operations.at_site(site) for site in np.unique(operations.site)]
     start_ns = max([earliest_ns, *(_recovery_ns(rows, window, fault_ns) for rows in by_site)])
     if drains:
         start_ns = max([start_ns, *(drained_ns(rows, Window(start_ns, window.end_ns)) for rows in by_site)])
@@ -175,26 +169,25 @@ def _steady_window(table: Table, window: Window, fault_ns: int, earliest_ns: int
     return Window(start_ns, window.end_ns)
 
 
-def _answered_within(table: Table, window: Window) -> Table:
+def _answered_within(operations: Operations, window: Window) -> Operations:
     """Select the operations with a response in ``window``.
 
     If there was none before it, as during a first election, leave out those that were already waiting.
     """
-    response_ns = column(table, "answered_ns")
-    first_ns = response_ns[response_ns != NEVER].min(initial=window.end_ns)
-    has_waited = (column(table, "due_ns") < window.start_ns) & (first_ns >= window.start_ns)
-    answered: Table = table[(response_ns >= window.start_ns) & (response_ns < window.end_ns) & ~has_waited]
-    return answered
+    response_ns = operations.answered_ns
+    first_ns = response_ns[operations.is_answered].min(initial=window.end_ns)
+    has_waited = (operations.due_ns < window.start_ns) & (first_ns >= window.start_ns)
+    return operations[window.covers(response_ns) & ~has_waited]
 
 
-def _means_by_kind(before: Table, after: Table, skips_probes: bool) -> dict[str, float | None]:
+def _means_by_kind(before: Operations, after: Operations, skips_probes: bool) -> dict[str, float | None]:
     """The mean latencies of the operations ``before`` and ``after`` a fault, by their field of ``Outage``."""
     means = {}
     for name, rows in (("before_ms", before), ("after_ms", after)):
         operations = rows[~are_probes(rows)] if skips_probes else rows
         means[name] = _mean_ms(operations)
         for kind in OPERATION_KINDS:
-            means[prefixed(kind, name)] = _mean_ms(operations[is_of_kind(operations, kind)])
+            means[prefixed(kind, name)] = _mean_ms(operations.of_kind(kind))
     return means
 
 
@@ -209,18 +202,16 @@ class _Waits(NamedTuple):
     delayed_share: float | None
 
 
-def _waits(table: Table, window: Window, fault_ns: int) -> _Waits:
+def _waits(operations: Operations, window: Window, fault_ns: int) -> _Waits:
     import numpy as np
 
-    due_ns = column(table, "due_ns")
-    response_ns = column(table, "answered_ns")
-    given_up_ns = column(table, "given_up_ns")
-    is_answered = response_ns != NEVER
-    is_given_up = given_up_ns != NEVER
+    due_ns = operations.due_ns
+    is_answered = operations.is_answered
+    is_given_up = operations.is_given_up
     is_lost = ~is_answered & ~is_given_up
 
-    unanswered_end_ns = np.where(is_given_up, given_up_ns, window.end_ns)
-    ended_ns = np.where(is_answered, response_ns, unanswered_end_ns)
+    unanswered_end_ns = np.where(is_given_up, operations.given_up_ns, window.end_ns)
+    ended_ns = np.where(is_answered, operations.answered_ns, unanswered_end_ns)
     is_concerned = (due_ns >= fault_ns) | (ended_ns >= fault_ns)
     is_delayed = ended_ns - due_ns > DELAYED_NS
     waits_ms = np.where(is_lost, np.inf, (ended_ns - due_ns) / NS_PER_MS)
@@ -246,10 +237,10 @@ class _Gaps(NamedTuple):
     ongoing: bool
 
 
-def _gaps(table: Table, window: Window, fault_ns: int) -> _Gaps:
+def _gaps(operations: Operations, window: Window, fault_ns: int) -> _Gaps:
     import numpy as np
 
-    begin, end = trial_gaps(table, window, fault_ns)
+    begin, end = trial_gaps(operations, window, fault_ns)
     length = (end - begin)[end > fault_ns]
     # A site that has only become slower may have its longest gap last by chance.
     stands_out = length.max(initial=0) > min(DELAYED_NS, 2 * length[:-1].max(initial=0))
@@ -260,21 +251,21 @@ def _gaps(table: Table, window: Window, fault_ns: int) -> _Gaps:
     )
 
 
-def trial_gaps(table: Table, window: Window, fault_ns: int) -> tuple[Table, Table]:
+def trial_gaps(operations: Operations, window: Window, fault_ns: int) -> tuple[Integers, Integers]:
     """Return the starts and ends of the gaps between responses in a trial.
 
     An outage that is evident by the end of the window stops there, and counts as ongoing. If it is not yet evident, or
     if the site was still served in the second half of the time since the fault, it runs to the next response.
     """
-    clipped = response_gaps(table, window)
+    clipped = response_gaps(operations, window)
     begin, _ = clipped
     if _ends_in_outage(*clipped, fault_ns) and begin[-1] < (fault_ns + window.end_ns) // 2:
         return clipped
-    whole = whole_gaps(table, window, clipped)
+    whole = whole_gaps(operations, window, clipped)
     return whole if _ends_in_outage(*whole, fault_ns) else clipped
 
 
-def _ends_in_outage(begin: Table, end: Table, fault_ns: int) -> bool:
+def _ends_in_outage(begin: Integers, end: Integers, fault_ns: int) -> bool:
     """Whether the last gap is the longest since the fault, and exceeds one second or twice the longest before it."""
     length = (end - begin)[end > fault_ns]
     finished_ns = int((end - begin)[end <= fault_ns].max(initial=0)) or DELAYED_NS
@@ -282,9 +273,9 @@ def _ends_in_outage(begin: Table, end: Table, fault_ns: int) -> bool:
     return bool(len(length) and length[-1] > ordinary_ns)
 
 
-def worst_interval_ns(table: Table, window: Window, fault_ns: int, *, by_gap: bool) -> tuple[int, int]:
+def worst_interval_ns(operations: Operations, window: Window, fault_ns: int, *, by_gap: bool) -> tuple[int, int]:
     """Return the start and end of the longest gap between responses after a fault, or else of the longest wait."""
-    begin, end = trial_gaps(table, window, fault_ns) if by_gap else (column(table, "due_ns"), ending_ns(table))
+    begin, end = trial_gaps(operations, window, fault_ns) if by_gap else (operations.due_ns, operations.ending_ns)
     end = end.clip(max=window.end_ns)
     after_fault = end > fault_ns
     begin = begin[after_fault]
@@ -295,14 +286,14 @@ def worst_interval_ns(table: Table, window: Window, fault_ns: int, *, by_gap: bo
     return int(begin[longest]), int(end[longest])
 
 
-def _recovery_ns(table: Table, window: Window, fault_ns: int) -> int:
+def _recovery_ns(operations: Operations, window: Window, fault_ns: int) -> int:
     """The time at which one site's outage has ended and its backlog has drained.
 
     Among the gaps between responses that end after the fault, the outage is taken to be the first that is at least half
     as long as the longest. The longest gap itself is a poor choice: if a fault slows all operations permanently, that
     gap can occur at any time after the fault. A short gap in the second half of that time is never the outage.
     """
-    begin, end = response_gaps(table, window)
+    begin, end = response_gaps(operations, window)
     is_early = begin < (fault_ns + window.end_ns) // 2
     may_be_outage = (end > fault_ns) & (is_early | (end - begin >= DELAYED_NS))
     length = (end - begin)[may_be_outage]
@@ -310,11 +301,12 @@ def _recovery_ns(table: Table, window: Window, fault_ns: int) -> int:
     if not len(end):
         return fault_ns
     outage_end_ns = end[2 * length >= length.max()][0]
-    response_ns = column(table, "answered_ns")[column(table, "due_ns") <= outage_end_ns]
-    return int(response_ns[response_ns != NEVER].max(initial=fault_ns))
+    return int(
+        operations.answered_ns[operations.is_answered & (operations.due_ns <= outage_end_ns)].max(initial=fault_ns)
+    )
 
 
-def _recovered_ms(completions: Table, fault_ns: int, end_ns: int, steady_ops: float) -> float | None:
+def _recovered_ms(completions: Integers, fault_ns: int, end_ns: int, steady_ops: float) -> float | None:
     import numpy as np
 
     if steady_ops == 0:
@@ -327,14 +319,14 @@ def _recovered_ms(completions: Table, fault_ns: int, end_ns: int, steady_ops: fl
     return float(starts[enough[0]] - fault_ns) / NS_PER_MS if len(enough) else None
 
 
-def _execution_delays_ns(table: Table) -> Table:
+def _execution_delays_ns(operations: Operations) -> Integers:
     """The time from commit to execution of each executed operation."""
-    committed = column(table, "committed_ns")
-    executed = column(table, "executed_ns")
-    held: Table = (executed - committed)[(committed != NEVER) & (executed != NEVER)]
+    held: Integers = operations.execution_delay_ns[
+        (operations.committed_ns != NEVER) & (operations.executed_ns != NEVER)
+    ]
     return held
 
 
-def _mean_ms(completed: Table) -> float | None:
-    latency = latencies_ns(completed, "execute")
+def _mean_ms(completed: Operations) -> float | None:
+    latency = completed.latency_ns
     return int(latency.sum()) / len(latency) / NS_PER_MS if len(latency) else None

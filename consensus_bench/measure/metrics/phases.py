@@ -9,10 +9,11 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import msgspec
 
-from consensus_bench.measure.metrics.latency import NS_PER_MS, column
+from consensus_bench.measure.metrics.latency import NS_PER_MS
+from consensus_bench.measure.operations import Operations
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Mask, Table
+    from consensus_bench.measure.operations import Mask
 
 _Events: TypeAlias = Sequence[tuple[int, int]]
 """Suspicions or elections, each as a time and a replica."""
@@ -33,7 +34,7 @@ class Milestones(msgspec.Struct, frozen=True):
 def milestones(
     suspicions: _Events,
     elections: _Events,
-    table: Table,
+    operations: Operations,
     period: range,
     timeout_ms: float,
     rtt_ms: float = 0.0,
@@ -70,7 +71,7 @@ def milestones(
     return Milestones(
         detect_ms=detect_ms,
         last_leader_ms=since_fault_ms(elected_ns),
-        elect_ms=since_fault_ms(first_commit_ns(table, period.start, elected_ns, first_commits_ns)),
+        elect_ms=since_fault_ms(first_commit_ns(operations, period.start, elected_ns, first_commits_ns)),
         election_rounds=_rounds(campaigns, winner, timeout_ms),
         election_start_ms=since_fault_ms(start_ns),
     )
@@ -118,28 +119,30 @@ def _rounds(campaigns: _Events, winner: int, timeout_ms: float) -> int:
     return rounds
 
 
-def first_commit_ns(table: Table, fault_ns: int, elected_ns: int, first_commits_ns: Sequence[int] = ()) -> int | None:
+def first_commit_ns(
+    operations: Operations, fault_ns: int, elected_ns: int, first_commits_ns: Sequence[int] = ()
+) -> int | None:
     """Return when an operation is first committed after an election.
 
     A replica that repeats a stored result records that moment as both commit and execution. That counts only once a new
     leader commits, at one of ``first_commits_ns``: it may have committed the retry too. A live run has no such record.
     """
-    committed_ns = column(table, "committed_ns")
+    committed_ns = operations.committed_ns
     serves_ns = next((at_ns for at_ns in first_commits_ns if at_ns >= elected_ns), math.inf)
-    is_stored = is_old_retry(table, fault_ns) & (committed_ns == column(table, "executed_ns"))
+    is_stored = is_old_retry(operations, fault_ns) & (committed_ns == operations.executed_ns)
     is_repeated = is_stored & (committed_ns < serves_ns)
     after = committed_ns[(committed_ns >= elected_ns) & ~is_repeated]
     return int(after.min()) if len(after) else None
 
 
-def served_until_ms(table: Table, fault_ns: int, elected_ms: float) -> float:
+def served_until_ms(operations: Operations, fault_ns: int, elected_ms: float) -> float:
     """Return for how long after a fault new requests were served without a new leader. It is 0 if none was."""
-    is_new = (column(table, "due_ns") >= fault_ns) & (column(table, "attempts") == 1)
-    responses_ms = (column(table, "answered_ns")[is_new] - fault_ns) / NS_PER_MS
+    is_new = (operations.due_ns >= fault_ns) & (operations.attempts == 1)
+    responses_ms = (operations.answered_ns[is_new] - fault_ns) / NS_PER_MS
     return float(responses_ms[responses_ms < elected_ms].max(initial=0))
 
 
-def is_old_retry(table: Table, fault_ns: int) -> Mask:
+def is_old_retry(operations: Operations, fault_ns: int) -> Mask:
     """Select the retried operations from before a fault. A replica that has executed one responds without a leader."""
-    selected: Mask = (column(table, "due_ns") < fault_ns) & (column(table, "attempts") > 1)
+    selected: Mask = (operations.due_ns < fault_ns) & operations.is_retried
     return selected

@@ -1,29 +1,24 @@
-"""The staleness of local reads, which verification/local_reads.py defines.
-
-The operations of a run with local reads have the columns ``_LOCAL_READ_COLUMNS`` after ``COLUMNS``. They are ``NEVER``
-for every other operation.
-"""
+"""The staleness of local reads, which verification/local_reads.py defines."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.measure.metrics.definition import Metric
-from consensus_bench.measure.metrics.latency import NS_PER_MS, ROUNDING, column
-from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.measure.metrics.latency import NS_PER_MS, ROUNDING
+from consensus_bench.measure.operations import Operations
+from consensus_bench.simulation.operations import NEVER
 from consensus_bench.verification.local_reads import Staleness, selects_local_reads
 
 if TYPE_CHECKING:
-    from consensus_bench.measure.metrics.latency import Table
+    from consensus_bench.measure.operations import Integers
     from consensus_bench.simulation.world_state import Settings
-
-_LOCAL_READ_COLUMNS: Final = ("staleness_ns", "outdated")
 
 
 class StalenessSummary(msgspec.Struct, frozen=True):
@@ -64,38 +59,33 @@ def _has_local_reads(run: Settings) -> bool:
     return run.workload.reads > 0 and selects_local_reads(options)
 
 
-def with_staleness(table: Table, served: Mapping[tuple[int, int, int], Staleness]) -> Table:
-    """Append ``_LOCAL_READ_COLUMNS``. A read that several replicas served counts as the one whose response arrived."""
+def with_staleness(operations: Operations, served: Mapping[tuple[int, int, int], Staleness]) -> Operations:
+    """Add the columns of local reads. A read that several replicas served counts as the one whose response arrived."""
     import numpy as np
 
-    responses = zip(*(column(table, name).tolist() for name in ("client", "sequence", "executed_ns")), strict=True)
-    found = np.array([served.get(response, (NEVER, NEVER)) for response in responses], dtype=np.int64)
-    return np.hstack([table, found.reshape(-1, len(_LOCAL_READ_COLUMNS))])
+    found = [
+        served.get(response, (NEVER, NEVER)) for response in operations.tuples("client", "sequence", "executed_ns")
+    ]
+    return operations.with_staleness(*np.array(found, np.int64).reshape(-1, 2).T)
 
 
-def local_read_column(table: Table, name: str) -> Table:
-    """Return one of ``_LOCAL_READ_COLUMNS``, also for the operations of a run without local reads."""
+class LocalReads(NamedTuple):
+    """The two columns of a run's local reads, which take less memory than its operations."""
+
+    staleness_ns: Integers
+    outdated: Integers
+
+
+def staleness_samples(operations: Operations) -> LocalReads:
+    """Return the local reads among the ``operations``."""
+    is_local = operations.is_local_read
+    return LocalReads(operations.staleness_ns[is_local], operations.outdated[is_local])
+
+
+def _pooled(runs: Sequence[LocalReads]) -> StalenessSummary:
     import numpy as np
 
-    if table.shape[1] == len(COLUMNS):
-        return np.full(len(table), NEVER, np.int64)
-    values: Table = table[:, len(COLUMNS) + _LOCAL_READ_COLUMNS.index(name)]
-    return values
-
-
-def staleness_samples(table: Table) -> Table:
-    """Return ``_LOCAL_READ_COLUMNS`` for the local reads among the operations."""
-    import numpy as np
-
-    samples = np.column_stack([local_read_column(table, name) for name in _LOCAL_READ_COLUMNS])
-    local: Table = samples[samples[:, 0] != NEVER]
-    return local
-
-
-def _pooled(runs: Sequence[Table]) -> StalenessSummary:
-    import numpy as np
-
-    staleness_ns, outdated = np.concatenate(runs).T
+    staleness_ns, outdated = np.hstack(runs)
     ordered = np.sort(staleness_ns)
     if not len(ordered):
         return StalenessSummary(0)
@@ -103,6 +93,6 @@ def _pooled(runs: Sequence[Table]) -> StalenessSummary:
     return StalenessSummary(len(ordered), p50, p99, most, float(outdated.mean()))
 
 
-def staleness_cells(runs: Sequence[Table]) -> dict[str, float | None]:
+def staleness_cells(runs: Sequence[LocalReads]) -> dict[str, float | None]:
     """Pool the ``staleness_samples`` of ``runs``, and return the values of ``STALENESS_COLUMNS``, if there is a run."""
     return dict(zip(STALENESS_COLUMNS, msgspec.structs.astuple(_pooled(runs)), strict=True)) if runs else {}

@@ -9,11 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
-
 if TYPE_CHECKING:
-    import numpy as np
-    from numpy.typing import NDArray
+    from consensus_bench.measure.operations import Integers, Operations
 
 _STALL: Final = 5
 """A stall is a wait without any commit that exceeds this multiple of the site's lowest commit latency."""
@@ -28,8 +25,8 @@ _CATCHING_UP: Final = 0.25
 class _Commits(NamedTuple):
     """When a site's reads, or its writes, arrived and committed, in order of arrival."""
 
-    due_ns: NDArray[np.int64]
-    commit_ns: NDArray[np.int64]
+    due_ns: Integers
+    commit_ns: Integers
 
     @property
     def lowest_latency_ns(self) -> int:
@@ -61,7 +58,7 @@ class _Commits(NamedTuple):
         return int(np.sort(overlaps)[-_FSYNCS:].sum())
 
 
-def only_stalled(operations: NDArray[np.int64], load_end_ns: int, start_ns: int = 0) -> bool:
+def only_stalled(operations: Operations, load_end_ns: int, start_ns: int = 0) -> bool:
     """Whether stalls account for the high latencies of ``operations``, and every operation outlasted them.
 
     Two operations from ``start_ns`` on are examined: the slowest, and the oldest that was in flight when the load
@@ -70,28 +67,25 @@ def only_stalled(operations: NDArray[np.int64], load_end_ns: int, start_ns: int 
     """
     import numpy as np
 
-    is_early = _column(operations, "due_ns") < start_ns
-    is_over = is_early & (_column(operations, "answered_ns") < start_ns)  # or lost, since NEVER is negative
-    operations = operations[(_column(operations, "given_up_ns") == NEVER) & ~is_over]
-    operations = operations[np.argsort(_column(operations, "due_ns"), kind="stable")]
-    due = _column(operations, "due_ns")
-    answered = _column(operations, "answered_ns")
+    is_early = operations.due_ns < start_ns
+    is_over = is_early & (operations.answered_ns < start_ns)  # or lost, since NEVER is negative
+    operations = operations[~operations.is_given_up & ~is_over].by_arrival()
+    due = operations.due_ns
+    answered = operations.answered_ns
     is_measured = due >= start_ns
-    if not is_measured.any() or (answered == NEVER).any():
+    if not is_measured.any() or not operations.is_answered.all():
         return False
 
-    execution_delay_ns = _column(operations, "executed_ns") - _column(operations, "committed_ns")
-    commit_ns = answered - execution_delay_ns  # as the client would see it
+    commit_ns = answered - operations.execution_delay_ns  # as the client would see it
 
     # A site's reads form a group apart from its writes, because reads that bypass the log continue during a stall.
-    write_groups = 2 * _column(operations, "site")
-    is_read = _column(operations, "kind") == KIND_CODES["get"]
-    groups = write_groups + is_read
+    write_groups = 2 * operations.site
+    groups = write_groups + operations.is_read
     commits = {int(group): _Commits(due[groups == group], commit_ns[groups == group]) for group in np.unique(groups)}
 
     def is_explained(row: int) -> bool:
         begin_ns = due[row]
-        if _column(operations, "attempts")[row] > 1:  # it waits a whole client timeout, however late in the stall
+        if operations.attempts[row] > 1:  # it waits a whole client timeout, however late in the stall
             begin_ns = commits[int(groups[row])].waiting_since(begin_ns)
         blocked_ns = max(each.blocked_within(begin_ns, answered[row]) for each in commits.values())
         group = int(write_groups[row])
@@ -109,7 +103,3 @@ def only_stalled(operations: NDArray[np.int64], load_end_ns: int, start_ns: int 
     if not len(in_flight):
         return True
     return is_explained(int(in_flight[0]))
-
-
-def _column(operations: NDArray[np.int64], name: str) -> NDArray[np.int64]:
-    return operations[:, COLUMNS.index(name)]

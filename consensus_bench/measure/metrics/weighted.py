@@ -17,8 +17,6 @@ from consensus_bench.measure.metrics.latency import (
     Latencies,
     LatencySamples,
     Metric,
-    Window,
-    column,
     latency_samples,
     mixture_curve,
     pooled,
@@ -26,13 +24,14 @@ from consensus_bench.measure.metrics.latency import (
     weighted_percentiles_ms,
     with_stalls,
 )
+from consensus_bench.measure.operations import Operations, Window
 
 if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import NDArray
     from pandas import DataFrame, Series
 
-    from consensus_bench.measure.metrics.latency import Mask, Table
+    from consensus_bench.measure.operations import Integers, Mask
 
 _PERCENTILES: Final = {"p50_ms": 0.5, "p90_ms": 0.9, "p95_ms": 0.95, "p99_ms": 0.99, "p999_ms": 0.999}
 WEIGHTED: Final = {f"sites_{name}": name for name in ("mean_ms", *_PERCENTILES)}
@@ -89,7 +88,7 @@ def mean_of_sites(
     return fmean([values[site] for site in counted], [shares[site] for site in counted])
 
 
-def _weights(counts: Table, shares: Sequence[float]) -> NDArray[np.float64]:
+def _weights(counts: Integers, shares: Sequence[float]) -> NDArray[np.float64]:
     """Return the weights by run and site, given their numbers of samples.
 
     A site that was down leaves its share to the run's other sites. If chance gave it no sample, its other runs count.
@@ -101,13 +100,13 @@ def _weights(counts: Table, shares: Sequence[float]) -> NDArray[np.float64]:
     return weights
 
 
-def _was_up(counts: Table) -> Mask:
+def _was_up(counts: Integers) -> Mask:
     most = counts.max(axis=0)
     was_up: Mask = (counts > 0) | ((most > 0) & (most < _FEW))
     return was_up
 
 
-def _counts(runs: _Runs) -> Table:
+def _counts(runs: _Runs) -> Integers:
     import numpy as np
 
     return np.array([[len(site.elapsed_ns) for site in run] for run in runs])
@@ -121,7 +120,7 @@ def _fractions(values: NDArray[np.float64], axis: int) -> NDArray[np.float64]:
     return values / np.where(sums > 0, sums, 1.0)
 
 
-def sample_weights(runs: Table, sites: Table, shares: Sequence[float]) -> NDArray[np.float64]:
+def sample_weights(runs: Integers, sites: Integers, shares: Sequence[float]) -> NDArray[np.float64]:
     """Return the weight of each sample, given the numbers of its run and its site."""
     import numpy as np
 
@@ -242,31 +241,33 @@ def weighted_by_kind(
     return {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
 
 
-def weighted_in_run(table: Table, window: Window, metric: Metric, shares: Sequence[float]) -> dict[str, float]:
+def weighted_in_run(
+    operations: Operations, window: Window, metric: Metric, shares: Sequence[float]
+) -> dict[str, float]:
     """Return ``weighted_by_kind`` for the operations of one run of a sweep.
 
     Such a run may be hardly longer than an operation of its slowest site, whose own samples would then look stuck.
     Whether operations are stuck is therefore decided for all sites together.
     """
-    window = with_stalls(window, table)
-    kinds = kinds_in(table)
-    samples = samples_by_kind(table, window, metric, kinds)
+    window = with_stalls(window, operations)
+    kinds = kinds_in(operations)
+    samples = samples_by_kind(operations, window, metric, kinds)
     together = for_each_kind(kinds, lambda kind: summarise(samples[kind]))
-    sites = [samples_by_kind(table[column(table, "site") == n], window, metric, kinds) for n in range(len(shares))]
+    sites = [samples_by_kind(operations.at_site(n), window, metric, kinds) for n in range(len(shares))]
     if not together[""].stuck_share:
         sites = [{kind: _uncensored(sample) for kind, sample in site.items()} for site in sites]
     return weighted_by_kind(sites, shares, together)
 
 
-def weighted_over_runs(runs: Sequence[tuple[Table, Window]], shares: Sequence[float]) -> dict[str, float]:
+def weighted_over_runs(runs: Sequence[tuple[Operations, Window]], shares: Sequence[float]) -> dict[str, float]:
     """Like ``weighted_in_run``, for the response times of ``runs``, and with their count."""
     samples, together = _response_times(runs, len(shares))
     return {"count": together.count, **weighted_statistics(samples, shares, together)}
 
 
 def weighted_survival(
-    runs: Sequence[tuple[Table, Window]], shares: Sequence[float]
-) -> tuple[Table, NDArray[np.float64]]:
+    runs: Sequence[tuple[Operations, Window]], shares: Sequence[float]
+) -> tuple[Integers, NDArray[np.float64]]:
     """Return the distinct response times of ``runs`` in ns, in ascending order, and the share above each."""
     import numpy as np
 
@@ -279,14 +280,14 @@ def weighted_survival(
     return latency_ns[is_last], 1 - reached[is_last].round(9)  # the sum of all weights is then exactly 1
 
 
-def _response_times(runs: Sequence[tuple[Table, Window]], sites: int) -> tuple[_Runs, Latencies]:
+def _response_times(runs: Sequence[tuple[Operations, Window]], sites: int) -> tuple[_Runs, Latencies]:
     """Return the samples of ``runs``, and the statistics over all their operations."""
     by_run = []
     of_all_sites = []
-    for table, given in runs:
-        window = with_stalls(given, table)
-        whole = latency_samples(table, window, "execute")
-        by_site = [latency_samples(table[column(table, "site") == n], window, "execute") for n in range(sites)]
+    for operations, given in runs:
+        window = with_stalls(given, operations)
+        whole = latency_samples(operations, window, "execute")
+        by_site = [latency_samples(operations.at_site(n), window, "execute") for n in range(sites)]
         by_run.append(by_site if summarise(whole).stuck_share else [*map(_uncensored, by_site)])
         of_all_sites.append(whole)
     return by_run, summarise(pooled(of_all_sites))

@@ -7,7 +7,7 @@ import pytest
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.comparison.scorecard import populations
 from consensus_bench.measure.execution import measure
-from consensus_bench.measure.metrics.latency import column, window_of
+from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
@@ -22,8 +22,8 @@ def test_the_latency_after_a_crash_omits_a_last_attempt_at_the_crashed_replica()
     table = result.operations
     impact = result.impact
 
-    is_late = column(table, "due_ns") > impact.fault_ns + 1.5e9
-    assert column(table[is_late], "attempts").max() == 2
+    is_late = table.due_ns > impact.fault_ns + 1.5e9
+    assert table[is_late].attempts.max() == 2
     assert 3 < impact.outages["eu-west-1a"].after_ms < 5  # two or three round trips and an fsync, each of 1 ms
 
 

@@ -26,8 +26,8 @@ from consensus_bench.folder.tables import Csv, write_tables
 from consensus_bench.measure.impact import cost
 from consensus_bench.measure.metrics.by_kind import latencies_by_kind
 from consensus_bench.measure.metrics.causes import Samples
-from consensus_bench.measure.metrics.latency import window_of
 from consensus_bench.measure.metrics.weighted import weighted_in_run
+from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.bounds import bounds_of
 from consensus_bench.scenario.resolve import prepare, topology_of

@@ -5,8 +5,7 @@ from statistics import mean
 
 import pytest
 
-from consensus_bench.measure.metrics.by_kind import is_of_kind
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.scenario.bounds import bounds_of
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import main_settings
@@ -47,15 +46,14 @@ def simulated_ms(settings):
     setup = setup_of(settings | load)
     world = World(main_settings(setup, setup.entries[0], 1))
     world.run()
-    table = world.operations.table()
-    table = table[column(table, "due_ns") > 1e9]
-    ms = (column(table, "answered_ns") - column(table, "due_ns")) / 1e6
+    table = operations_of(world)
+    table = table[table.due_ns > 1e9]
 
     total_ms = 0
     for site, share in enumerate(setup.shares):
         for kind, part in (("read", setup.workload.reads), ("write", 1 - setup.workload.reads)):
             if part:
-                total_ms += share * part * ms[(column(table, "site") == site) & is_of_kind(table, kind)].mean()
+                total_ms += share * part * table.at_site(site).of_kind(kind).latency_ns.mean() / 1e6
     return total_ms / sum(setup.shares)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from consensus_bench.contract.control import Snapshot
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
@@ -87,15 +87,15 @@ def finished(protocol, **workload):
 @pytest.mark.parametrize("protocol", ["raft", "epaxos"])
 def test_the_checkers_swaps_cost_as_much_as_puts(protocol):
     checked = finished(protocol)
-    assert KINDS.index("swap") in column(checked.operations.table(), "kind")
+    assert KINDS.index("swap") in operations_of(checked).kind
     assert checked.usage() == finished(protocol, swaps=0).usage() != finished(protocol, swaps=0.35).usage()
 
 
 @pytest.mark.parametrize(("workload", "counted"), [({}, ["get"]), ({"swaps": 0.35}, ["get", "swap"])])
 def test_a_snapshot_has_only_the_results_that_clients_asked_for(workload, counted):
     world = finished("raft", **workload)
-    table = world.operations.table()
+    table = operations_of(world)
     for kind in ("get", "swap"):
-        rows = table[column(table, "kind") == KINDS.index(kind)]
-        cached = (int(column(rows, "client")[0]), int(column(rows, "sequence")[0]), 7)
+        rows = table[table.kind == KINDS.index(kind)]
+        cached = (int(rows.client[0]), int(rows.sequence[0]), 7)
         assert world.transfers.payload_bytes(Snapshot(1, (), (cached,)), []) == SIZE * (kind in counted)

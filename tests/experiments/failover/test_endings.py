@@ -8,16 +8,17 @@ from typing import Any
 import numpy as np
 import pytest
 from fault_worlds import loaded_settings
+from operation_tables import from_columns
 
 from consensus_bench.measure.ending import ending_of
 from consensus_bench.measure.metrics.downtime import TrialEvents, with_downtimes
 from consensus_bench.measure.metrics.end_state import end_state
-from consensus_bench.measure.metrics.latency import Window, latency_samples, summarise
+from consensus_bench.measure.metrics.latency import latency_samples, summarise
 from consensus_bench.measure.metrics.outage import Outage, outage
 from consensus_bench.measure.metrics.phases import first_commit_ns, milestones
+from consensus_bench.measure.operations import Window
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.parsing import fault_line
-from consensus_bench.simulation.operations import COLUMNS, NEVER
 from consensus_bench.simulation.workload import Workload
 
 MS = 1_000_000
@@ -29,11 +30,8 @@ def table(times_ms: list[tuple[int, int]], retried: tuple[int, ...] = ()) -> Any
     """Writes from their arrival and response times. ``retried`` lists arrival times."""
     due, response = MS * np.array(times_ms).T
     values = dict.fromkeys(("committed_ns", "executed_ns", "answered_ns"), response)
-    values |= {"due_ns": due, "kind": 1, "given_up_ns": NEVER, "attempts": 1 + np.isin(due // MS, retried)}
-    rows = np.zeros((len(due), len(COLUMNS)), dtype=np.int64)
-    for name, value in values.items():
-        rows[:, COLUMNS.index(name)] = value
-    return rows
+    values |= {"due_ns": due, "kind": 1, "attempts": 1 + np.isin(due // MS, retried)}
+    return from_columns(len(due), **values)
 
 
 def steady(latency_ms: int, start_ms: int, end_ms: int) -> list[tuple[int, int]]:
@@ -207,6 +205,6 @@ def test_a_handful_of_operations_is_no_backlog_and_no_slowdown(times_ms, expecte
 def test_a_handful_of_retries_at_the_end_of_a_light_run_has_a_mean(late, is_bounded):
     retried = range(15_010, 15_010 + 100 * late, 100)
     rows = table([*((at, at + 3) for at in range(1000, 20_000, 1000)), *((at, at + 10_000) for at in retried)], retried)
-    rows[19:, COLUMNS.index("site")] = 1
+    rows.site[19:] = 1
     mean_ms = summarise(latency_samples(rows, WINDOW, "execute")).mean_ms
     assert mean_ms == pytest.approx((19 * 3 + late * 10_000) / (19 + late) if is_bounded else np.inf)

@@ -9,7 +9,6 @@ from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.measure.execution import measure, run_and_check
 from consensus_bench.measure.impact import ALL, cost
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.resolve import prepare
@@ -99,6 +98,6 @@ def test_no_client_waits_for_its_timeout_during_a_rolling_upgrade(protocol, chan
     assert sorted(fault.target for fault in crashes) == sorted(setup.sites)
     assert all(first.end_ns < second.start_ns for first, second in pairwise(crashes))
     assert not result.numbers.suspicions
-    assert (column(table, "answered_ns") - column(table, "due_ns")).max() < 500e6  # the timeout is 10 s
+    assert table.latency_ns.max() < 500e6  # the timeout is 10 s
     if setup.preferred_leaders:
         assert result.numbers.elections[-1][1] == setup.preferred_leaders[0]

@@ -22,7 +22,6 @@ from consensus_bench.measure.ending import Ending, is_cut_short
 from consensus_bench.measure.execution import ANSWERED
 from consensus_bench.measure.impact import cost
 from consensus_bench.measure.metrics.downtime import downtime_ms, downtime_of
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
@@ -39,7 +38,7 @@ def site(number, *outages, after_ms=100):
     parts = [every(100, start, begin) for start, (begin, _) in zip(resumed, outages, strict=False)]
     parts += [operations([begin], [end]) for begin, end in outages]
     table = joined(*parts, every(after_ms, 11_000 if resumed[-1] is None else resumed[-1], 11_000))
-    table[:, :2] = number
+    table.site[:] = table.client[:] = number
     return table
 
 
@@ -317,7 +316,7 @@ def test_the_gaps_of_a_lull_beside_one_lost_request_are_no_further_outages():
     lost = operations([5000], [9000], site=1, attempts=2)
     lulls = joined(*(operations([ms], [ms + 100], site=1) for ms in range(5000, 9000, 600)))
     served = site(1, (3000, 5000))
-    served = served[(column(served, "due_ns") < 5000 * MS) | (column(served, "due_ns") >= 9000 * MS)]
+    served = served[(served.due_ns < 5000 * MS) | (served.due_ns >= 9000 * MS)]
     trial, impact = measured(site(0), joined(served, lost, lulls), site(2))
     assert columns(trial, impact, "outages", "end_state") == [[0, 1, 0, 1], ["recovered"] * 4]
 

@@ -13,12 +13,11 @@ from consensus_bench.folder.failover import FAILOVER
 from consensus_bench.measure.light_load import without_hiding_probes
 from consensus_bench.measure.metrics.downtime import TrialEvents, longest_gap
 from consensus_bench.measure.metrics.end_state import are_probes
-from consensus_bench.measure.metrics.latency import column, window_of
+from consensus_bench.measure.operations import operations_of, window_of
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 from consensus_bench.scenario.failover import prepare_failover
-from consensus_bench.simulation.operations import COLUMNS
 from consensus_bench.simulation.outage_probes import FIRST_PROBE_KEY
 from consensus_bench.simulation.world import World
 
@@ -82,9 +81,9 @@ def test_one_write_per_second_has_the_downtime_of_an_election():
     assert row["end_state"] == "recovered"
 
     _, unprobed = measured(trial_of(workload={"rate": 1}, plan=trials))
-    issued = [COLUMNS.index(name) for name in ("site", "due_ns", "key", "kind", "value")]
-    own = table[~are_probes(table)][:, issued]
-    assert len(own) > 2 and own.tolist() == unprobed[: len(own), issued].tolist()
+    issued = ("site", "due_ns", "key", "kind", "value")
+    own = [*table[~are_probes(table)].tuples(*issued)]
+    assert len(own) > 2 and own == [*unprobed[: len(own)].tuples(*issued)]
 
 
 @pytest.mark.slow
@@ -154,7 +153,7 @@ def test_clients_start_spread_over_their_think_time():
     settings = trial_of(workload={"clients": 100, "think_ms": 10_000}).settings
     world = World(replace(settings, faults=(), duration_s=5.0))
     world.run()
-    per_second = pd.Series(column(world.operations.table(), "due_ns") // 10**9).value_counts()
+    per_second = pd.Series(operations_of(world).due_ns // 10**9).value_counts()
     assert len(per_second) == 5 and per_second.between(15, 45).all()  # 30 on average
 
 

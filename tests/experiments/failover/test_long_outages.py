@@ -11,7 +11,6 @@ from fault_worlds import PROTOCOLS, loaded
 
 from consensus_bench.checking.soak.run import SoakWorld
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import SECOND_NS
 
@@ -44,7 +43,7 @@ def outage(protocol: str, faults: list[str]) -> tuple[dict[str, str], Any]:
 
 def longest_gap_s(table: Any) -> float:
     """The longest time in which nothing was completed."""
-    return float(np.diff(np.sort(column(table, "answered_ns"))).max()) / SECOND_NS
+    return float(np.diff(np.sort(table.answered_ns)).max()) / SECOND_NS
 
 
 @pytest.mark.parametrize("protocol", PROTOCOLS)
@@ -53,12 +52,12 @@ def longest_gap_s(table: Any) -> float:
 def test_the_history_of_a_long_outage_is_linearizable(name: str, protocol: str) -> None:
     verdicts, table = outage(protocol, OUTAGES[name])
     assert set(verdicts.values()) == {"holds"}, verdicts
-    assert (column(table, "answered_ns") > 0).all()
+    assert (table.answered_ns > 0).all()
     if name == "each new leader crashes" and protocol == "epaxos":
         assert longest_gap_s(table) < 3.0, "the other replicas keep serving"
     else:
         assert longest_gap_s(table) > (1.0 if name == "each new leader crashes" else 6.5)
-    assert column(table, "attempts").max() > 2, "clients must retry"
+    assert table.attempts.max() > 2, "clients must retry"
 
 
 def test_a_retry_that_executes_twice_is_detected() -> None:

@@ -76,6 +76,4 @@ def test_workers_take_batches_that_are_planned_while_they_work(tmp_path):
         lab.start()
         finished = [*lab.outcomes(runs[2:]), *first()]
     alone = Lab().outcomes([runs[2], *runs[:2]])
-    assert [(run, each.operations.tolist()) for run, each in finished] == [
-        (run, each.operations.tolist()) for run, each in alone
-    ]
+    assert [(run, each.operations) for run, each in finished] == [(run, each.operations) for run, each in alone]

@@ -9,14 +9,16 @@ import numpy as np
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from operation_tables import from_columns
 from small import small
 
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.metrics.availability import over_runs, response_gaps, site_metrics
-from consensus_bench.measure.metrics.latency import Latencies, Window, latency_samples, pooled, summarise
+from consensus_bench.measure.metrics.latency import Latencies, latency_samples, pooled, summarise
+from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.simulation.operations import NEVER
 
 S = 1_000_000_000
 MS = 1_000_000
@@ -24,11 +26,7 @@ MS = 1_000_000
 
 def table(due: Any, response: Any, client: Any = 0, given_up: Any = NEVER) -> Any:
     """A table of operations with these arrival, response and abandonment times in ns."""
-    rows = np.zeros((len(due), len(COLUMNS)), dtype=np.int64)
-    columns = {"due_ns": due, "answered_ns": response, "client": client, "given_up_ns": given_up}
-    for name, values in columns.items():
-        rows[:, COLUMNS.index(name)] = values
-    return rows
+    return from_columns(len(due), due_ns=due, answered_ns=response, client=client, given_up_ns=given_up)
 
 
 def closed_loop(latency_ms: int, start: int, end: int, client: int = 0) -> Any:
@@ -54,7 +52,7 @@ def execution(rows: Any, window: Window) -> Latencies:
 def test_an_outage_lowers_availability_in_open_and_closed_loops() -> None:
     """A 20 s run has a 5 s outage, at the end of which all pending operations complete."""
     window = Window(0, 20 * S)
-    rows = np.concatenate([closed_loop(100, 0, 5 * S), table([5 * S], [10 * S]), closed_loop(100, 10 * S, 20 * S)])
+    rows = Operations.joined([closed_loop(100, 0, 5 * S), table([5 * S], [10 * S]), closed_loop(100, 10 * S, 20 * S)])
     closed = site_metrics(rows, window, open_loop=False)
     assert (closed["in_time_share"], closed["silence_ms"], closed["unanswered"]) == (pytest.approx(0.75), 5000, 0)
     due = np.arange(0, 20 * S, 10 * MS)
@@ -69,7 +67,7 @@ def test_an_outage_lowers_availability_in_open_and_closed_loops() -> None:
 def test_closed_loop_availability_is_weighted_by_time() -> None:
     """An outage of 25 s out of 30 s affects only one of a client's hundreds of operations."""
     window = Window(0, 30 * S)
-    rows = np.concatenate([closed_loop(19, 0, 5 * S), table([5 * S], [NEVER])])
+    rows = Operations.joined([closed_loop(19, 0, 5 * S), table([5 * S], [NEVER])])
     metrics = site_metrics(rows, window, open_loop=False)
     assert metrics["in_time_share"] == pytest.approx(1 / 6, abs=0.001)
     assert (metrics["silence_ms"], metrics["unanswered"]) == (pytest.approx(25_000, abs=20), 1)
@@ -79,7 +77,7 @@ def test_closed_loop_availability_is_weighted_by_time() -> None:
 
 
 def test_one_client_of_two_is_stuck() -> None:
-    rows = np.concatenate([closed_loop(100, 0, 10 * S), table([0], [NEVER], client=1)])
+    rows = Operations.joined([closed_loop(100, 0, 10 * S), table([0], [NEVER], client=1)])
     found = site_metrics(rows, Window(0, 10 * S), open_loop=False)
     assert (found["in_time_share"], found["silence_ms"]) == (0.5, 100)
 
@@ -187,7 +185,7 @@ def test_a_steady_load_has_finite_percentiles(seed: int, rate: float, spread: fl
 
 def test_operations_in_flight_at_the_end_are_not_stuck() -> None:
     window = Window(0, 2 * S)
-    rows = np.concatenate([closed_loop(230, 10 * MS * client, 2 * S, client) for client in range(5)])
+    rows = Operations.joined([closed_loop(230, 10 * MS * client, 2 * S, client) for client in range(5)])
     numbers = execution(rows, window)
     assert numbers.mean_ms == pytest.approx(230)
     assert (numbers.p50_ms, numbers.max_ms, numbers.stuck_share) == (230, 230, 0)
@@ -255,7 +253,7 @@ def test_a_gap_that_is_open_at_the_end_runs_to_the_next_response(due_ms, respons
         return [NEVER if ms is None else ms * MS for ms in times_ms]
 
     late = table(in_ns(due_ms), in_ns(response_ms), 1, in_ns(given_up_ms))
-    rows = np.concatenate([closed_loop(100, 0, 9700 * MS), late])
+    rows = Operations.joined([closed_loop(100, 0, 9700 * MS), late])
     assert site_metrics(rows, Window(0, 10 * S), open_loop=False)["silence_ms"] == expected_ms
 
 

@@ -11,14 +11,16 @@ import numpy as np
 import pandas as pd
 import pytest
 from checking_helpers import slow_if
+from operation_tables import from_rows
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.throughput.search import meets
 from consensus_bench.measure.metrics.by_kind import latencies_by_kind, variants
-from consensus_bench.measure.metrics.latency import Latencies, Window
+from consensus_bench.measure.metrics.latency import Latencies
+from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.report.diff import compare_folders
-from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+from consensus_bench.simulation.operations import KIND_CODES, NEVER
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
@@ -30,16 +32,16 @@ SMALL = {
 MIXED = SMALL | {"read_percent": 80, "options": {"raft": {"reads": "lease"}}}
 
 
-def operations(*groups: tuple[str, int, int | None]) -> np.ndarray:
+def operations(*groups: tuple[str, int, int | None]) -> Operations:
     """Each group is a kind, its number of operations, spread over 10 s, and their latency in ms."""
     rows = []
     for kind, count, ms in groups:
         for due in range(0, 10_000 * MS, 10_000 * MS // count):
             end = NEVER if ms is None else due + ms * MS
-            cells = {"kind": KIND_CODES[kind], "due_ns": due, "given_up_ns": NEVER}
+            cells = {"kind": KIND_CODES[kind], "due_ns": due}
             cells |= dict.fromkeys(("committed_ns", "executed_ns", "answered_ns"), end)
-            rows.append([cells.get(name, 0) for name in COLUMNS])
-    return np.array(rows)
+            rows.append(cells)
+    return from_rows(rows)
 
 
 def latencies(stored: pd.DataFrame) -> pd.DataFrame:
@@ -187,5 +189,5 @@ def test_a_search_runs_long_enough_for_a_rare_kind(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("ms", "p50_ms"), [(200, 200), (None, float("inf"))])
 def test_the_only_write_is_unbounded_only_if_it_gets_no_response(ms, p50_ms):
     write = operations(("put", 100, ms))[-1:]  # in flight when the load ends
-    table = np.concatenate([operations(("get", 100, 1)), write])
+    table = Operations.joined([operations(("get", 100, 1)), write])
     assert latencies_by_kind(table, Window(0, 10_000 * MS))["write_execute"].p50_ms == p50_ms

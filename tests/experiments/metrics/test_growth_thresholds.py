@@ -11,10 +11,8 @@ from consensus_bench.measure.metrics.backlog import backlog
 from consensus_bench.measure.metrics.lag import Lag, lags
 from consensus_bench.measure.metrics.latency import (
     LatencySamples,
-    fast_share,
     latency_samples,
     summarise,
-    throughput,
     weighted_percentile_ms,
     with_stalls,
 )
@@ -172,12 +170,12 @@ def test_a_window_includes_its_start_but_not_its_end():
     execute, commit = (latency_samples(table, span, metric) for metric in ("execute", "commit"))
     assert (execute.elapsed_ns / MS).tolist() == [100, 100, 50] and execute.completed.tolist() == [True, False, False]
     assert (commit.elapsed_ns / MS).tolist() == [60, 80, 50] and commit.completed.tolist() == [True, True, False]
-    assert (execute.interval_ns, execute.half.interval_ns, throughput(table, span)) == (2000 * MS, 1000 * MS, 1)
+    assert (execute.interval_ns, execute.half.interval_ns, table.throughput(span)) == (2000 * MS, 1000 * MS, 1)
 
 
 def test_the_fast_share_leaves_out_unknown_paths():
-    assert fast_share(every(1, 0, 6, path=[0, 0, 1, 1, 1, 2])) == 0.75
-    assert fast_share(every(1, 0, 6)) is None
+    assert every(1, 0, 6, path=[0, 0, 1, 1, 1, 2]).fast_share == 0.75
+    assert every(1, 0, 6).fast_share is None
 
 
 @pytest.mark.parametrize(

@@ -4,8 +4,7 @@ import numpy as np
 import pytest
 
 from consensus_bench.measure.metrics.availability import response_gaps, whole_gaps
-from consensus_bench.measure.metrics.latency import Window
-from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.measure.operations import Operations, Window
 
 MS = 1_000_000
 WINDOW = Window(0, 6000 * MS)
@@ -16,9 +15,7 @@ AT_A_CRASHED_REPLICA = [(2000, 12_000), (5500, 15_500)]
 def test_clients_that_wait_for_their_timeout_do_not_silence_the_others(served_until_ms, longest_ms):
     served = [(at, at + 50) for at in range(0, served_until_ms, 200)]
     due, response = MS * np.array(sorted(served + AT_A_CRASHED_REPLICA)).T
-    rows = np.full((len(due), len(COLUMNS)), NEVER, dtype=np.int64)
-    rows[:, COLUMNS.index("due_ns")] = due
-    rows[:, COLUMNS.index("answered_ns")] = response
+    rows = Operations.from_columns(len(due), due_ns=due, answered_ns=response)
 
     begin, end = whole_gaps(rows, WINDOW, response_gaps(rows, WINDOW))
     assert (end - begin).max() == longest_ms * MS

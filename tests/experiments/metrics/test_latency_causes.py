@@ -2,10 +2,11 @@
 
 import numpy as np
 import pytest
+from operation_tables import from_rows
 
 from consensus_bench.measure.metrics.causes import Minimum, Samples, SiteMinima, samples_of, split
-from consensus_bench.measure.metrics.latency import Window
-from consensus_bench.simulation.operations import COLUMNS, KIND_CODES
+from consensus_bench.measure.operations import Window
+from consensus_bench.simulation.operations import KIND_CODES
 
 MS = 1_000_000
 AT_40 = [SiteMinima(Minimum(10), Minimum(40, 15))]
@@ -13,11 +14,11 @@ AT_40 = [SiteMinima(Minimum(10), Minimum(40, 15))]
 
 def conflicts(*operations, is_open_loop=False, logs_reads=True, start_ms=0):
     """Each operation is a client, a kind, a key and an arrival in ms. It takes 50 ms."""
-    table = np.zeros((len(operations), len(COLUMNS)), "int64")
-    for row, (client, kind, key, due_ms) in zip(table, operations, strict=True):
+    rows = []
+    for client, kind, key, due_ms in operations:
         cells = {"client": client, "kind": KIND_CODES[kind], "key": key, "due_ns": due_ms * MS}
-        for name, value in (cells | {"answered_ns": (due_ms + 50) * MS}).items():
-            row[COLUMNS.index(name)] = value
+        rows.append(cells | {"answered_ns": (due_ms + 50) * MS})
+    table = from_rows(rows)
     window = Window(start_ms * MS, 10_000 * MS)
     return samples_of(table, window, 30, is_open_loop=is_open_loop, logs_reads=logs_reads).has_conflict.tolist()
 

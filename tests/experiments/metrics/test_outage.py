@@ -6,10 +6,11 @@ from typing import Any
 
 import numpy as np
 import pytest
+from operation_tables import from_columns
 
-from consensus_bench.measure.metrics.latency import Window
 from consensus_bench.measure.metrics.outage import outage
-from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.measure.operations import Operations, Window
+from consensus_bench.simulation.operations import NEVER
 
 S = 1_000_000_000
 MS = 1_000_000
@@ -19,13 +20,9 @@ FAULT = 6 * S
 
 def table(times: list[tuple[int, int]], attempts: int = 1) -> Any:
     """A table of operations from (arrival, response) times in ns."""
-    rows = np.zeros((len(times), len(COLUMNS)), dtype=np.int64)
-    for row, (due, response_ns) in zip(rows, times, strict=True):
-        values = {"due_ns": due, "sent_ns": due, "answered_ns": response_ns, "attempts": attempts, "given_up_ns": NEVER}
-        values |= {"committed_ns": response_ns, "executed_ns": response_ns}
-        for name, value in values.items():
-            row[COLUMNS.index(name)] = value
-    return rows
+    due_ns, response_ns = np.array(times).reshape(-1, 2).T
+    ends = dict.fromkeys(("committed_ns", "executed_ns", "answered_ns"), response_ns)
+    return from_columns(len(times), due_ns=due_ns, sent_ns=due_ns, attempts=attempts, **ends)
 
 
 def closed_loop(latency_ms: int, start: int, end: int) -> list[tuple[int, int]]:
@@ -49,7 +46,7 @@ def test_a_three_second_outage() -> None:
 
 def test_a_gap_ends_when_its_clients_crash() -> None:
     rows = table([*closed_loop(100, 0, 6 * S), (6 * S, NEVER)])
-    rows[-1][COLUMNS.index("given_up_ns")] = 6 * S + 40 * MS
+    rows.given_up_ns[-1] = 6 * S + 40 * MS
     impact = outage(rows, WINDOW, FAULT)
     assert (impact.failed, impact.given_up, impact.waited) == (0, 1, 0)
     assert impact.unavailable_ms == 40
@@ -87,7 +84,7 @@ def test_delay_between_commit_and_execution() -> None:
     """After the fault, two operations execute 1.5 s and 0.4 s after their commit. Earlier delays are ignored."""
     rows = table([(2 * S, 5 * S), (6 * S, 8 * S), (7 * S, 8 * S), (9 * S, NEVER)])
     for row, committed in enumerate((2 * S, 6 * S + 500 * MS, 7 * S + 600 * MS, NEVER)):
-        rows[row][COLUMNS.index("committed_ns")] = committed
+        rows.committed_ns[row] = committed
     impact = outage(rows, WINDOW, FAULT)
     assert (impact.held, impact.held_ms) == (1, 1500)
 
@@ -104,8 +101,8 @@ def test_post_failover_latency_excludes_the_outage(end_s: int, after_ms: int | N
     assert (impact.after_ms, impact.ongoing) == (after_ms, end_s == 8)
     assert impact.after_ops == (after_ms and pytest.approx(5, rel=0.1))
     unaffected = table(closed_loop(200, 0, end_s * S))
-    unaffected[:, COLUMNS.index("site")] = 1
-    assert outage(np.concatenate([rows, unaffected]), Window(S, end_s * S), FAULT).after_ms == after_ms
+    unaffected.site[:] = 1
+    assert outage(Operations.joined([rows, unaffected]), Window(S, end_s * S), FAULT).after_ms == after_ms
 
 
 def test_a_lasting_slowdown_is_latency_and_not_an_outage() -> None:

@@ -13,12 +13,12 @@ from checking_helpers import slow_except
 import consensus_bench
 from consensus_bench.folder.parquet import OperationsFile
 from consensus_bench.measure.execution import measure
-from consensus_bench.measure.metrics.latency import column
-from consensus_bench.measure.metrics.staleness import local_read_column, staleness_cells, staleness_samples
+from consensus_bench.measure.metrics.staleness import staleness_cells, staleness_samples
+from consensus_bench.measure.operations import Operations
 from consensus_bench.measure.run import Run
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import Geography
-from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import Settings
@@ -51,12 +51,12 @@ def operations(*arguments: Any, **changes: Any) -> tuple[Any, Any]:
     verdicts = {check.property: check.verdict for check in result.checks}
     assert set(verdicts.values()) == {"holds"}
     assert {LINEARIZABLE_WRITES, CONSISTENT_PREFIX} <= set(verdicts) and LINEARIZABILITY not in verdicts
-    is_get = column(table, "kind") == KIND_CODES["get"]
+    is_get = table.is_read
     return table[is_get], table[~is_get]
 
 
 def latency_ns(table: Any) -> Any:
-    return column(table, "answered_ns") - column(table, "due_ns")
+    return table.latency_ns
 
 
 def cells(table: Any) -> dict[str, Any]:
@@ -64,7 +64,7 @@ def cells(table: Any) -> dict[str, Any]:
 
 
 def at(table: Any, site: int) -> Any:
-    return table[column(table, "site") == site]
+    return table.at_site(site)
 
 
 @pytest.mark.parametrize(("protocol", "conflict"), [*((name, 0.0) for name in PROTOCOLS), ("raft", 100.0)])
@@ -72,17 +72,15 @@ def test_staleness_equals_the_closed_form(protocol: str, conflict: float) -> Non
     """A replica lacks a write for exactly the one-way delay from the replica that committed it."""
     reads, writes = operations(protocol, {} if protocol == "epaxos" else {"broadcast_commit": True}, conflict)
     assert not latency_ns(reads).any()
-    assert (local_read_column(writes, "staleness_ns") == NEVER).all()
-    committed = column(writes, "executed_ns")
-    origins = column(writes, "site") if protocol == "epaxos" else np.zeros(len(writes), int)
+    assert (~writes.is_local_read).all()
+    committed = writes.executed_ns
+    origins = writes.site if protocol == "epaxos" else np.zeros(len(writes), int)
     for site in range(3):
         here, arrived = at(reads, site), committed + np.array(DELAYS)[origins, site]
-        lags = [
-            now - committed[(committed <= now) & (now < arrived)].min(initial=now) for now in column(here, "due_ns")
-        ]
-        assert local_read_column(here, "staleness_ns").tolist() == lags
+        lags = [now - committed[(committed <= now) & (now < arrived)].min(initial=now) for now in here.due_ns]
+        assert here.staleness_ns.tolist() == lags
         outdated = np.array(lags) > 0 if conflict else np.zeros(len(here))
-        assert (local_read_column(here, "outdated") == outdated).all()
+        assert (here.outdated == outdated).all()
     assert 35 < cells(at(reads, 2))["staleness_p99_ms"] < 42
 
 
@@ -90,11 +88,11 @@ def test_staleness_equals_the_closed_form(protocol: str, conflict: float) -> Non
 @pytest.mark.parametrize("thrifty", slow_except([False, True], False))
 def test_a_learner_lags_by_the_one_way_delay(protocol: str, thrifty: bool) -> None:
     reads, writes = operations(protocol, {"learners": (2,), "thrifty": thrifty})
-    committed, here = column(writes, "executed_ns"), at(reads, 2)
-    here = here[column(here, "due_ns") > 500 * MS]  # Raft first has to find the end of the learner's log
-    lacked = [committed[(committed <= now) & (now < committed + DELAYS[0][2])] for now in column(here, "due_ns")]
-    lags = [now - each.min(initial=now) for now, each in zip(column(here, "due_ns"), lacked, strict=True)]
-    assert local_read_column(here, "staleness_ns").tolist() == lags
+    committed, here = writes.executed_ns, at(reads, 2)
+    here = here[here.due_ns > 500 * MS]  # Raft first has to find the end of the learner's log
+    lacked = [committed[(committed <= now) & (now < committed + DELAYS[0][2])] for now in here.due_ns]
+    lags = [now - each.min(initial=now) for now, each in zip(here.due_ns, lacked, strict=True)]
+    assert here.staleness_ns.tolist() == lags
 
 
 @pytest.mark.parametrize("route", ["direct", "nearest", "leader"])
@@ -109,7 +107,7 @@ def test_reads_move_to_the_next_replica_while_the_nearest_is_down() -> None:
     faults = (parse_fault("crash:c@1+0.5"),)
     reads, _ = operations("multi-paxos", route="leader", faults=faults, client_timeout_ms=100.0)
     here = at(reads, 2)
-    due = column(here, "due_ns")
+    due = here.due_ns
     assert set(latency_ns(here)[(due > 1200 * MS) & (due < 1400 * MS)]) == {80 * MS}
     assert set(latency_ns(here)[due > 1700 * MS]) == {0}
 
@@ -128,10 +126,10 @@ def test_reads_do_not_wait_for_the_disk(protocol: str) -> None:
 
 
 def test_the_summary_uses_nearest_ranks_and_skips_other_operations() -> None:
-    table = np.zeros((101, len(COLUMNS) + 2), np.int64)
-    table[:, -2:] = [*((ms * MS, ms > 75) for ms in range(100, 0, -1)), (NEVER, NEVER)]
+    ms = np.arange(100, 0, -1)
+    table = Operations.from_columns(101, staleness_ns=[*(ms * MS), NEVER], outdated=[*(ms > 75), NEVER])
     assert [*cells(table).values()] == [100, 50.0, 99.0, 100.0, 0.25]
-    assert [*cells(table[:, :-2]).values()] == [0, None, None, None, None]
+    assert [*cells(Operations.from_columns(101)).values()] == [0, None, None, None, None]
 
 
 @pytest.mark.parametrize("reads", ["log", "local"])

@@ -5,15 +5,17 @@ import math
 import numpy as np
 import pytest
 from checking_helpers import slow_if
+from operation_tables import from_columns
 
 from consensus_bench.folder.latency_tables import SUMMARY, rows_of_run
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.metrics.backlog import backlog
-from consensus_bench.measure.metrics.latency import Window, latency_samples, summarise, with_stalls
+from consensus_bench.measure.metrics.latency import latency_samples, summarise, with_stalls
+from consensus_bench.measure.operations import Window
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import make_scenario
-from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+from consensus_bench.simulation.operations import KIND_CODES, NEVER
 
 MS = 1_000_000
 WINDOW = Window(0, 10_000 * MS)
@@ -23,8 +25,7 @@ DUE = np.arange(0, 10_000, 5) * MS
 def writes(committed, answered=None):
     answered = committed if answered is None else answered
     values = {"due_ns": DUE, "committed_ns": committed, "executed_ns": answered, "answered_ns": answered}
-    values |= {"kind": KIND_CODES["put"], "given_up_ns": NEVER}
-    return np.stack([np.broadcast_to(values.get(name, 0), DUE.shape) for name in COLUMNS], axis=1).astype(np.int64)
+    return from_columns(len(DUE), kind=KIND_CODES["put"], **values)
 
 
 def stalled(committed, begin_ms, end_ms):
@@ -106,13 +107,13 @@ def test_waiting_for_the_client_timeout_is_bounded_whichever_retry_is_slowest(sl
     committed = DUE + 2 * MS + is_retried * 10_000 * MS
     committed[slowest] += MS
     table = writes(committed)
-    table[:, COLUMNS.index("attempts")] = 1 + is_retried
+    table.attempts[:] = 1 + is_retried
     assert summary(table).mean_ms == pytest.approx(mean_ms)
 
 
 def test_saturation_is_recognized_although_clients_retry():
     table = writes(stalled(2 * MS + DUE * 5 // 4, 9000, 10_200))
-    table[:, COLUMNS.index("attempts")] = 2
+    table.attempts[:] = 2
     assert backlog(table, WINDOW).grows
 
 

@@ -7,11 +7,12 @@ from collections.abc import Callable
 
 import numpy as np
 import pytest
-from operation_tables import every, joined, operations
+from operation_tables import every, from_rows, joined, operations
 
-from consensus_bench.measure.metrics.latency import NS_PER_MS, Window
+from consensus_bench.measure.metrics.latency import NS_PER_MS
 from consensus_bench.measure.metrics.weighted import sample_weights, weighted_in_run, weighted_over_runs
-from consensus_bench.simulation.operations import COLUMNS, NEVER
+from consensus_bench.measure.operations import Window
+from consensus_bench.simulation.operations import NEVER
 
 
 def weighted(window_ms: int, *sites: Callable[[int], float]) -> dict[str, float]:
@@ -21,11 +22,11 @@ def weighted(window_ms: int, *sites: Callable[[int], float]) -> dict[str, float]
         for due_ms in range(0, 1000 + window_ms, 2):
             ms = latency_ms(due_ms)
             end = NEVER if math.isinf(ms) else round((due_ms + ms) * NS_PER_MS)
-            cells = {"site": site, "client": len(rows), "due_ns": due_ms * NS_PER_MS, "given_up_ns": NEVER}
+            cells = {"site": site, "client": len(rows), "due_ns": due_ms * NS_PER_MS}
             cells |= dict.fromkeys(("committed_ns", "executed_ns", "answered_ns"), end)
-            rows.append([cells.get(name, 0) for name in COLUMNS])
+            rows.append(cells)
     window = Window(1000 * NS_PER_MS, (1000 + window_ms) * NS_PER_MS)
-    return weighted_in_run(np.array(rows), window, "execute", [1.0] * len(sites))
+    return weighted_in_run(from_rows(rows), window, "execute", [1.0] * len(sites))
 
 
 def test_a_site_that_is_slower_than_a_short_run_is_not_stuck() -> None:

@@ -12,6 +12,7 @@ from fault_worlds import PROTOCOLS, fsync, loaded_settings
 
 from consensus_bench.checking.soak.run import SoakWorld
 from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world_state import SECOND_NS
@@ -79,7 +80,7 @@ def test_acknowledged_operations_survive_a_crash_after_any_fsync(
         table = result.operations
         wrong = [check for check in result.checks if check.verdict != "holds"]
         assert not wrong, f"power lost at {at_ns} ns: {wrong}"
-        response_ns = world.operations.column("answered_ns")
+        response_ns = operations_of(world).answered_ns
         assert (response_ns[response_ns > 0] < at_ns).any(), "nothing had been acknowledged"
         executed = {world.verifier.executions(replica) for replica in range(5)}
         assert executed == {len(table)}, f"power lost at {at_ns} ns: the replicas executed {executed} of {len(table)}"

@@ -11,6 +11,7 @@ import pytest
 from checking_helpers import slow_if
 from hypothesis import given
 from hypothesis import strategies as st
+from operation_tables import from_rows
 from small import BROKEN, small
 
 from consensus_bench.contract import Command
@@ -22,17 +23,8 @@ from consensus_bench.measure.execution import (
     check_requested,
     measure,
 )
-from consensus_bench.measure.metrics.latency import (
-    LatencySamples,
-    Window,
-    column,
-    due_within,
-    fast_share,
-    latencies_ns,
-    measured,
-    summarise,
-    throughput,
-)
+from consensus_bench.measure.metrics.latency import LatencySamples, summarise
+from consensus_bench.measure.operations import Window
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
@@ -48,7 +40,7 @@ WINDOW = Window(10 * MS, 20 * MS)
 def table(*rows: dict[str, Any]) -> Any:
     """A table of operations with the given columns and defaults for the rest."""
     blank = dict.fromkeys(COLUMNS, 0) | {"value": NEVER, "result": NEVER, "attempts": 1, "given_up_ns": NEVER}
-    return np.array([[({**blank, **row})[name] for name in COLUMNS] for row in rows], dtype=np.int64)
+    return from_rows([blank | row for row in rows])
 
 
 def operation(due: float, response: float, **more: int) -> dict[str, Any]:
@@ -58,24 +50,24 @@ def operation(due: float, response: float, **more: int) -> dict[str, Any]:
 
 def test_latency_samples_are_selected_by_arrival_time() -> None:
     rows = table(operation(9.9, 15), operation(10, 25), operation(19.9, 90), operation(20, 21), operation(12, -1))
-    assert due_within(rows, WINDOW).tolist() == [False, True, True, False, True]
-    assert column(measured(rows, WINDOW), "answered_ns").tolist() == [25 * MS, 90 * MS]
+    assert WINDOW.covers(rows.due_ns).tolist() == [False, True, True, False, True]
+    assert rows.measured(WINDOW).answered_ns.tolist() == [25 * MS, 90 * MS]
 
 
 def test_throughput_counts_completions_in_the_window() -> None:
     rows = table(operation(1, 10), operation(1, 19.9), operation(1, 20), operation(12, 13), operation(12, -1))
-    assert throughput(rows, WINDOW) == 300  # three in ten milliseconds
+    assert rows.throughput(WINDOW) == 300  # three in ten milliseconds
 
 
 def test_commit_and_execution_latency_start_at_arrival() -> None:
     late = operation(10, 50, sent_ns=15 * MS, committed_ns=30 * MS, executed_ns=42 * MS)
-    assert latencies_ns(table(late), "execute").tolist() == [40 * MS]
-    assert latencies_ns(table(late), "commit").tolist() == [28 * MS]
+    assert table(late).latency_ns.tolist() == [40 * MS]
+    assert table(late).commit_latency_ns.tolist() == [28 * MS]
 
 
 def test_the_fast_share_ignores_unknown_paths() -> None:
-    assert fast_share(table({"path": 1}, {"path": 1}, {"path": 2}, {"path": 0})) == pytest.approx(2 / 3)
-    assert fast_share(table({"path": 0})) is None
+    assert table({"path": 1}, {"path": 1}, {"path": 2}, {"path": 0}).fast_share == pytest.approx(2 / 3)
+    assert table({"path": 0}).fast_share is None
 
 
 def uncensored(values_ns: Any) -> LatencySamples:
@@ -118,8 +110,8 @@ def test_a_run_passes_every_checker() -> None:
     assert {check.verdict for check in result.checks} == {"holds"}
     assert all(check.checked > 0 for check in result.checks)
     assert result.numbers is not None
-    assert result.numbers.execute.count == len(measured(operations, Window(500 * MS, 2000 * MS)))
-    assert (np.diff(column(operations, "due_ns")) >= 0).all()
+    assert result.numbers.execute.count == len(operations.measured(Window(500 * MS, 2000 * MS)))
+    assert (np.diff(operations.due_ns) >= 0).all()
 
 
 @pytest.mark.parametrize(

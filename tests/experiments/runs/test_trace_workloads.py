@@ -19,7 +19,6 @@ from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.lab.conduct import Interrupted
 from consensus_bench.lab.manifest import manifest_settings
 from consensus_bench.measure.execution import measure
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.report.load import load
 from consensus_bench.scenario.failover import prepare_failover
@@ -74,14 +73,14 @@ def test_each_write_has_its_own_size():
 )
 def test_duration_cuts_the_trace_and_rate_scales_it(changes, count, gap_ms):
     table = measure(plan(setup(**changes))[0]).operations
-    assert column(table, "due_ns").tolist() == [(1000 + gap_ms * n) * 10**6 for n in range(count)]
+    assert table.due_ns.tolist() == [(1000 + gap_ms * n) * 10**6 for n in range(count)]
 
 
 def test_a_final_burst_has_finite_latencies():
     write([ROWS[0], *((2000, *row[1:]) for row in ROWS)])
     result = measure(plan(setup())[0])
     table = result.operations
-    latency_ms = (column(table, "answered_ns") - column(table, "due_ns")) / 1e6
+    latency_ms = table.latency_ns / 1e6
     assert result.numbers.execute.mean_ms == pytest.approx(latency_ms.mean())
     assert result.numbers.execute.max_ms == latency_ms.max()
 
@@ -90,7 +89,7 @@ def test_cities_and_regions_map_to_client_sites():
     write([(n, site, "put", n, 1) for n, site in enumerate(["Tokyo", "ap-northeast-1", "Virginia", "Virginia"])])
     assert setup(sites=["us-east-1:3"]).client_sites == ("ap-northeast-1", "us-east-1a")
     table = measure(plan(setup(client_sites=["us-east-1:2", "Tokyo"]))[0]).operations
-    assert column(table, "site").tolist() == [2, 2, 0, 1]
+    assert table.site.tolist() == [2, 2, 0, 1]
 
 
 @pytest.mark.parametrize(
@@ -116,7 +115,7 @@ def test_sweeps_and_searches_cycle_through_each_sites_rows():
     run = plan(setup(load_rates=[100]))[-1]
     result = measure(run)
     table = result.operations
-    keys = column(table, "key")[column(table, "site") == 1].tolist()
+    keys = table.key[table.site == 1].tolist()
     assert not result.violated and keys[:30] == [row[3] for row in ROWS if row[1] == SITES[1]] * 3
     probe = searches(prepare(make_throughput(DATA)))[0].settings(500)
     assert (probe.workload.keys, probe.workload.rate, probe.trace) == ("trace-mix", 500, run.settings.trace)

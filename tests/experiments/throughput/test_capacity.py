@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
+from operation_tables import from_columns
 from small import HERE, SITES
 
 from consensus_bench.experiments.comparison.scorecard import flip_factor
@@ -21,14 +22,14 @@ from consensus_bench.experiments.throughput.tasks import COMPARE_LOADS, scorecar
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.metrics.backlog import Backlog, backlog
 from consensus_bench.measure.metrics.lag import Lag
-from consensus_bench.measure.metrics.latency import Latencies, Window
+from consensus_bench.measure.metrics.latency import Latencies
+from consensus_bench.measure.operations import Window
 from consensus_bench.measure.outcome import Numbers
 from consensus_bench.measure.probes import Probe
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.scenario.throughput import make_throughput
 from consensus_bench.simulation.fault_free_world import Usage
-from consensus_bench.simulation.operations import COLUMNS
 
 
 def model(capacity: float, kind: str = "linear") -> ProbeAt:
@@ -83,9 +84,9 @@ def test_only_messages_count_for_the_flip_factor() -> None:
 def test_the_backlog_of_a_queue_grows_above_its_service_rate(load: float, grows: bool, seed: int) -> None:
     due = np.random.default_rng(seed).exponential(5e5 / load, round(5000 * load)).cumsum()
     work = 5e5 * np.arange(len(due))
-    table = np.zeros((len(due), len(COLUMNS)), dtype=np.int64)
-    table[:, COLUMNS.index("due_ns")] = due
-    table[:, COLUMNS.index("answered_ns")] = np.maximum.accumulate(due - work) + work + 2e8
+    table = from_columns(
+        len(due), due_ns=due, answered_ns=np.maximum.accumulate(due - work) + work + 2e8, given_up_ns=0
+    )
     assert backlog(table, Window(500_000_000, 2_000_000_000)).grows is grows
 
 

@@ -10,10 +10,8 @@ from consensus_bench.contract.registry import find_protocol, is_hosted, make_opt
 from consensus_bench.experiments.throughput.plan import BATCH_WAIT_MS, as_variant
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import make_scenario
-from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.world import World
 
 
@@ -42,4 +40,4 @@ def test_the_probes_of_every_variant_are_served(name, options):
         result = run_and_check(World(light))
         operations = result.operations
         assert result.numbers, result.checks
-        assert len(operations) and (column(operations, "answered_ns") != NEVER).all()
+        assert len(operations) and operations.is_answered.all()

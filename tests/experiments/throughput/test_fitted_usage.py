@@ -7,7 +7,6 @@ from searching import searched
 
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.measure.execution import measure
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.probes import Probe
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
@@ -19,7 +18,7 @@ def test_the_fit_halves_the_error_from_a_burst_at_the_edge_of_the_interval():
     load = {"client_sites": ["A"], "workload": {"clients": 1}, "profile": {"base": "zero", "execute_us": 1000}}
     [run, *_] = plan(prepare(make_scenario(ROUND | load | {"options": {"*": {"batch_size": 9, "batch_ms": 179}}})))
     table = measure(replace(run, settings=replace(run.settings, warmup_s=0.0, duration_s=1.0))).operations
-    start_s = column(table, "answered_ns")[2] / 1e9 - 0.01
+    start_s = table.answered_ns[2] / 1e9 - 0.01
     run = replace(run, settings=replace(run.settings, warmup_s=start_s, duration_s=start_s + 1.02))
 
     plain, fitted = (measure(replace(run, fits_usage=fits)).numbers.usage[0].cpu for fits in (False, True))

@@ -5,6 +5,7 @@ import math
 import numpy as np
 import pytest
 from msgspec.structs import replace
+from operation_tables import from_columns
 
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.prober import KEY_CHECK
@@ -13,13 +14,13 @@ from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.experiments.throughput.variants import by_protocol
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.metrics.backlog import Backlog, backlog
-from consensus_bench.measure.metrics.latency import Latencies, Window
+from consensus_bench.measure.metrics.latency import Latencies
+from consensus_bench.measure.operations import Window
 from consensus_bench.measure.outcome import Numbers, Outcome
 from consensus_bench.measure.probes import Probe
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.simulation.fault_free_world import Usage
-from consensus_bench.simulation.operations import COLUMNS
 
 MS = 1_000_000
 
@@ -163,11 +164,11 @@ def test_the_hottest_key_of_a_trace_is_checked(tmp_path):
 def test_a_key_starves_if_its_writes_finish_only_after_the_load(hot_ms, starves):
     due = np.arange(250 * MS, 875 * MS, MS // 16)
     is_hot = np.arange(len(due)) % 125 == 0
-    table = np.zeros((len(due), len(COLUMNS)), dtype=np.int64)
-    table[:, COLUMNS.index("due_ns")] = due
-    table[:, COLUMNS.index("key")] = np.where(is_hot, 0, 1 + np.arange(len(due)))
+    keys = np.where(is_hot, 0, 1 + np.arange(len(due)))
     hot_ns = due + hot_ms * MS if hot_ms else 1000 * MS
-    table[:, COLUMNS.index("answered_ns")] = np.where(is_hot, hot_ns, due + 100 * MS)
+    table = from_columns(
+        len(due), due_ns=due, key=keys, answered_ns=np.where(is_hot, hot_ns, due + 100 * MS), given_up_ns=0
+    )
 
     found = backlog(table, Window(500 * MS, 875 * MS))
     probe = Probe(1, replace(numbers(1, 1, 0.5), backlog=found))

@@ -15,7 +15,6 @@ from worlds import MS, geography
 from consensus_bench.contract import LOST
 from consensus_bench.contract.values import wire_bytes
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.common.flow_control import (
     CHUNK_BYTES,
     HEADER_BYTES,
@@ -46,10 +45,10 @@ def simulate(protocol: str, faults: list[str], rtt_ms: float, **settings: Any) -
     result = run_and_check(world)
     table = result.operations
     assert not [check for check in result.checks if check.verdict == "violated"]
-    response_ns = column(table, "answered_ns")
+    response_ns = table.answered_ns
     assert response_ns.min() >= 0
     repaired = [fault.start_ns / 1e9 for fault in world.fault_log if fault.kind == "clock-skew"]
-    return (response_ns - column(table, "due_ns")).max() / MS, repaired
+    return (response_ns - table.due_ns).max() / MS, repaired
 
 
 def test_a_chunk_holds_what_fits_and_at_least_one_command() -> None:

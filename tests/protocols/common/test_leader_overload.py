@@ -5,7 +5,6 @@ from checking_helpers import slow_except
 from fault_worlds import loaded
 
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
 
@@ -20,7 +19,7 @@ def goodput(protocol, profile, options, rate):
     table = result.operations
     assert [check for check in result.checks if check.verdict == "violated"] == []
     assert len(world.elections) == 1
-    response_ns = column(table, "answered_ns")
+    response_ns = table.answered_ns
     return ((response_ns >= 1e9) & (response_ns < 3e9)).sum() / 2
 
 

@@ -9,8 +9,6 @@ from paxos_network import Network
 from consensus_bench.contract import Command
 from consensus_bench.contract.context import BROADCAST, SEND
 from consensus_bench.measure.execution import measure
-from consensus_bench.measure.metrics.by_kind import is_of_kind
-from consensus_bench.measure.metrics.latency import column, latencies_ns
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.raft import Raft
@@ -106,8 +104,8 @@ def simulated_read_medians_ms(protocol, reads, fsync_ms, conflict):
     result = measure(plan(prepare(make_scenario(given)))[0])
     table = result.operations
     assert not result.violated
-    table = table[is_of_kind(table, "read") & (column(table, "due_ns") > 4e8)]
-    return [np.median(latencies_ns(table[column(table, "site") == site], "execute")) / 1e6 for site in range(3)]
+    table = table[table.is_read & (table.due_ns > 4e8)]
+    return [np.median(table.at_site(site).latency_ns) / 1e6 for site in range(3)]
 
 
 @pytest.mark.slow

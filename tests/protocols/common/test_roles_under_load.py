@@ -13,6 +13,7 @@ from fault_worlds import MATRIX, loaded
 from worlds import geography
 
 from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
@@ -43,7 +44,7 @@ def times(world: World, leader: int) -> list[float]:
 
 
 def longest_wait(world: World, since: float) -> float:
-    due, answered = (world.operations.column(name) for name in ("due_ns", "answered_ns"))
+    due, answered = operations_of(world).due_ns, operations_of(world).answered_ns
     return float((answered - due)[due >= since * SECOND_NS].max()) / SECOND_NS
 
 

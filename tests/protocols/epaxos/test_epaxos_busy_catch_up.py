@@ -11,6 +11,7 @@ from fault_worlds import loaded
 from msgspec.structs import replace
 from worlds import geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.common.flow_control import chunk_bytes, command_bytes
 from consensus_bench.protocols.epaxos.catch_up import CatchUp
 from consensus_bench.simulation.profiles import find_profile
@@ -79,7 +80,7 @@ def assert_converges(fault, snapshot_every, seed):
 
     world.verifier.check_durable()
     assert not [check for check in world.verifier.finish() if check.verdict == "violated"]
-    assert world.operations.column("answered_ns").min() > 0
+    assert operations_of(world).answered_ns.min() > 0
     assert len({tuple(machine.replica.graph.executed_upto) for machine in world.machines}) == 1
 
 

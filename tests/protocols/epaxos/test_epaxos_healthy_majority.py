@@ -8,7 +8,6 @@ from worlds import geography
 from consensus_bench.contract.context import SEND, SEND_UNSYNCED
 from consensus_bench.contract.steps import Deliver
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.epaxos.core import BLOCKING_SWEEPS
 from consensus_bench.protocols.epaxos.messages import (
     Accept,
@@ -163,8 +162,8 @@ def latencies_ms(fault, workload, clients, **changes):
     result = run_and_check(world)
     operations = result.operations
     assert [check for check in result.checks if check.verdict == "violated"] == []
-    healthy = column(operations, "site") != (clients.index(0) if 0 in clients else -1)
-    due, responded = column(operations, "due_ns")[healthy], column(operations, "answered_ns")[healthy]
+    healthy = operations.site != (clients.index(0) if 0 in clients else -1)
+    due, responded = operations.due_ns[healthy], operations.answered_ns[healthy]
     assert (responded >= 0).all()
     return (responded - due) / MS
 

@@ -9,7 +9,7 @@ from loaded_runs import large
 from msgspec.structs import replace
 
 from consensus_bench.contract.steps import Deliver
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.common.peers import Probe, ProbeReply
 from consensus_bench.protocols.epaxos.batching import AcceptBatch, PreAcceptBatch, PreAcceptBatchReply
 from consensus_bench.protocols.epaxos.messages import Accept, PreAccept, PreAcceptOk, PreAcceptReply
@@ -203,7 +203,7 @@ def test_busy_replicas_serve_their_load(batch_ms):
     [run] = plan(prepare(make_scenario(settings | {"rate": 1150, "profile": profile, "options": options})))
     world = World(replace(run.settings, drain_s=0.0))
     world.run()
-    offered, served = ((column(world.operations.table(), name) >= 2e9).sum() for name in ("due_ns", "answered_ns"))
+    offered, served = ((getattr(operations_of(world), name) >= 2e9).sum() for name in ("due_ns", "answered_ns"))
     assert served >= 0.95 * offered
 
 

@@ -15,6 +15,7 @@ from consensus_bench.contract import Cluster, Command
 from consensus_bench.contract.context import SEND_UNSYNCED
 from consensus_bench.contract.steps import Deliver, Request, step
 from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import Forward, Heartbeat
 from consensus_bench.protocols.multi_paxos.epochs import Outdated
@@ -136,4 +137,4 @@ def test_clients_retry_after_a_leader_change() -> None:
     result = run_and_check(world)
     assert {check.verdict for check in result.checks} == {"holds"}
     assert len(world.elections) == 3
-    assert (world.operations.column("answered_ns") > 0).all()
+    assert (operations_of(world).answered_ns > 0).all()

@@ -17,7 +17,7 @@ from consensus_bench.contract.context import ANSWER, READ
 from consensus_bench.contract.registry import make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import Accept, Accepted, Forward, Heartbeat, Nack, Prepare, Promise
 from consensus_bench.protocols.multi_paxos.leases import Extend, Extended
@@ -368,7 +368,7 @@ FAULT_SCENARIOS: dict[str, list[str]] = {
 def test_reads_are_linearizable(reads: str, name: str) -> None:
     simulation = world(reads, FAULT_SCENARIOS[name])
     assert violations(simulation) == set()
-    assert (column(simulation.operations.table(), "answered_ns") > 0).all()
+    assert (operations_of(simulation).answered_ns > 0).all()
 
 
 @pytest.mark.slow
@@ -388,9 +388,9 @@ def test_read_latency_at_the_leader(reads: str, round_trip_ms: float) -> None:
     quorum read also waits for writes in flight."""
     simulation = loaded("multi-paxos", workload=Workload(clients=1, conflict=0.0, reads=0.5), options={"reads": reads})
     simulation.run()
-    table = simulation.operations.table()
-    leader_reads = (column(table, "site") == 0) & (column(table, "kind") == column(table, "kind").min())
-    latencies = column(table, "answered_ns")[leader_reads] - column(table, "due_ns")[leader_reads]
+    table = operations_of(simulation)
+    leader_reads = (table.site == 0) & (table.kind == table.kind.min())
+    latencies = table.answered_ns[leader_reads] - table.due_ns[leader_reads]
     assert np.median(latencies) / MS == pytest.approx(round_trip_ms, abs=4.0)
 
 

@@ -20,6 +20,7 @@ from consensus_bench.contract.context import NOTE, READ
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
 from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
 from consensus_bench.protocols.multi_paxos.core import (
     Accept,
@@ -264,7 +265,7 @@ def test_a_transfer_completes_within_a_few_round_trips(reads: str) -> None:
     [_, (when_ns, successor)] = world.elections
     assert successor == 1
     assert when_ns < 1.2 * SECOND_NS, "40 ms to drain proposals, 10 ms to the target, 30 to 50 ms for promises"
-    latencies = world.operations.column("answered_ns") - world.operations.column("due_ns")
+    latencies = operations_of(world).latency_ns
     assert latencies.max() < 500 * MS
 
 
@@ -273,8 +274,8 @@ def test_a_dead_transferee_costs_one_timeout() -> None:
     """The transferee crashes just before the transfer, so the leader still considers it active."""
     world = run_checked(["crash:p1@0.9+4", "hand-over:leader@1,to=p1"], duration_s=5.5)
     assert len(world.elections) == 1
-    latencies = world.operations.column("answered_ns") - world.operations.column("due_ns")
-    at_leader = world.operations.column("site") == 0
+    latencies = operations_of(world).latency_ns
+    at_leader = operations_of(world).site == 0
     assert 0.9 * SECOND_NS < latencies[at_leader].max() < 1.2 * SECOND_NS
     assert latencies.max() < 4.5 * SECOND_NS, "clients of the crashed replica retry after 3 s"
 

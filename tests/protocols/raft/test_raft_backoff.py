@@ -4,6 +4,7 @@ import pytest
 from fault_worlds import loaded
 from worlds import MS, geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.raft.backoff import next_call_ns
 from consensus_bench.simulation.workload import Workload
 
@@ -18,9 +19,9 @@ def slowest_write_s(away_s, protocol="raft-hashicorp", fault="crash:p1@1+{},conn
         workload=Workload(clients=1, think_ms=think_ms, reads=0.0), duration_s=away_s + 12, client_timeout_ms=30_000.0,
     )  # fmt: skip
     world.run()
-    column = world.operations.column
-    assert (column("answered_ns") > 0).all() and len(world.elections) == 1
-    return (column("answered_ns") - column("due_ns")).max() / 1e9
+    operations = operations_of(world)
+    assert (operations.answered_ns > 0).all() and len(world.elections) == 1
+    return operations.latency_ns.max() / 1e9
 
 
 def test_the_sleep_doubles_up_to_its_limit():

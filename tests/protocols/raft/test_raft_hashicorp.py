@@ -8,7 +8,6 @@ from raft_network import MS, RaftNetwork
 from consensus_bench.checking.random_runs import run_seeds
 from consensus_bench.contract import Command, ConfigError
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
 from consensus_bench.protocols.common.peers import Probe
 from consensus_bench.protocols.raft import Raft
@@ -238,7 +237,7 @@ def test_every_request_is_answered_safely_despite_faults(fault, feature):
     result = run_and_check(World(run.settings))
     table = result.operations
     assert [check.property for check in result.checks if check.verdict == "violated"] == []
-    due, answered = column(table, "due_ns"), column(table, "answered_ns")
+    due, answered = table.due_ns, table.answered_ns
     assert (answered > due).all() and np.median((answered - due)[due > 6e9]) < 300 * MS
 
 

@@ -3,8 +3,6 @@
 import pytest
 from health_runs import FIVE, B, C, E, Run
 
-from consensus_bench.measure.metrics.latency import column
-
 
 @pytest.mark.parametrize(
     ("cluster", "lost", "recovers"),
@@ -18,5 +16,5 @@ from consensus_bench.measure.metrics.latency import column
 )
 def test_half_of_the_voters_never_rejoin(cluster, lost, recovers):
     run = Run("raft", f"crash:{lost}@1+0.5,disk=lose", duration=4, rate=5, **cluster)
-    answered = column(run.table, "answered_ns")[column(run.table, "due_ns") > 2e9]
+    answered = run.table.answered_ns[run.table.due_ns > 2e9]
     assert len(answered) and (answered >= 0).tolist() == [recovers] * len(answered)

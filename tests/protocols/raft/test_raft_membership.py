@@ -18,6 +18,7 @@ from consensus_bench.checking.random_runs import Faults, Scheduler
 from consensus_bench.contract import LOST, OPERATOR, ChangeMembers, ConfigError, HandOver, PropertyViolated, Snapshot
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.common.leadership import NO_LEASE
 from consensus_bench.protocols.raft import Raft
 from consensus_bench.protocols.raft.core import Appended, AppendEntries
@@ -666,7 +667,7 @@ def test_spare_servers_replace_members_under_load() -> None:
     assert [entry.kind for entry in world.fault_log] == ["change-members", "crash", "change-members", "crash"]
     leaders = [leader for _, leader in world.elections]
     assert leaders[0] == 0 and leaders[-1] in (2, 3, 4)
-    assert (world.operations.column("answered_ns") > 0).all()
+    assert (operations_of(world).answered_ns > 0).all()
     assert [machine.replica.membership.members for machine in world.machines[2:]] == [(0b11100,)] * 3
 
 

@@ -30,7 +30,7 @@ from consensus_bench.contract.context import ANSWER, READ
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.steps import Deliver, Recover, Request, Start, Timer, step
 from consensus_bench.measure.execution import run_and_check
-from consensus_bench.measure.metrics.latency import column
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, RequestVote, Vote
 from consensus_bench.protocols.raft.reads import Confirm, Confirmed
@@ -213,8 +213,8 @@ FAULT_SCENARIOS: dict[str, list[str]] = {
 def test_reads_are_linearizable(reads: str, name: str) -> None:
     simulation = world(reads, FAULT_SCENARIOS[name])
     assert violations(simulation) == set()
-    table = simulation.operations.table()
-    assert (column(table, "answered_ns") > 0).all()
+    table = operations_of(simulation)
+    assert (table.answered_ns > 0).all()
 
 
 @pytest.mark.slow
@@ -232,9 +232,9 @@ def test_read_latency_at_the_leader(reads: str, round_trips: int) -> None:
     """The round trip from p0 to a majority is 40 ms; CPU and disk costs add less than 2 ms."""
     simulation = world(reads, [], duration_s=1.5)
     simulation.run()
-    table = simulation.operations.table()
-    leader_reads = (column(table, "site") == 0) & (column(table, "kind") == column(table, "kind").min())
-    latencies = column(table, "answered_ns")[leader_reads] - column(table, "due_ns")[leader_reads]
+    table = operations_of(simulation)
+    leader_reads = (table.site == 0) & (table.kind == table.kind.min())
+    latencies = table.answered_ns[leader_reads] - table.due_ns[leader_reads]
     assert np.median(latencies) / MS == pytest.approx(40.0 * round_trips, abs=4.0)
 
 

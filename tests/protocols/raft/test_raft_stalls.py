@@ -4,7 +4,6 @@ import pytest
 from health_runs import A, B, C, Run
 
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.measure.metrics.latency import column
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.world import World
@@ -57,7 +56,7 @@ def test_only_the_clients_of_a_stalled_follower_wait(blocks, waiting):
 def test_a_stalled_leader_serves_no_reads_under_its_lease(blocks):
     options = {"reads": "lease", "sync_blocks_leader": blocks}
     run = Run("raft", f"stalling-disk:{A}@0.5+0.8", options=options, duration=1.5, warmup=0.1, read_percent=60, rate=60)
-    answered_ms = column(run.table, "answered_ns") / MS
+    answered_ms = run.table.answered_ns / MS
     assert ((answered_ms > 800) & (answered_ms < 1300)).any() != blocks
     assert run.leaders == [A]
 
@@ -67,7 +66,7 @@ def test_short_fsyncs_block_nothing():
         [trial] = planned(
             ["slow-fsync:all@0.3,factor=1,delay=40ms"], sync_blocks_leader=blocks, sync_blocks_follower=blocks
         )
-        return run_trial(trial).operations.tobytes()
+        return run_trial(trial).operations
 
     assert history(True) == history(False)
 

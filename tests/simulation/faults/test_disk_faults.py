@@ -12,6 +12,7 @@ from worlds import MS
 
 from consensus_bench.contract import CORRUPT, LOST, PropertyViolated
 from consensus_bench.contract.context import FORGET, PERSIST
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.faults.disk import FaultyDisk
 from consensus_bench.simulation.randomness import constant
 from consensus_bench.simulation.workload import Workload
@@ -66,7 +67,7 @@ def test_a_failing_fsync_stops_the_replica_and_its_synced_messages() -> None:
 def test_a_replica_whose_fsync_fails_stops_and_loses_nothing(protocol: str) -> None:
     world = loaded(protocol, ["failing-fsync:p0@3+3"])
     world.run()
-    assert (world.operations.column("answered_ns") > 0).all()
+    assert (operations_of(world).answered_ns > 0).all()
     world.verifier.finish()
 
 
@@ -86,7 +87,7 @@ def test_the_verifier_detects_data_lost_by_lying_disks(protocol: str) -> None:
     crash = "crash:all@4+1"
     healthy = loaded(protocol, [crash])
     healthy.run()
-    assert (healthy.operations.column("answered_ns") > 0).all()
+    assert (operations_of(healthy).answered_ns > 0).all()
     lying = loaded(protocol, ["lying-fsync:all@2+4", crash], workload=Workload(clients=2, conflict=100.0, swaps=1.0))
     with pytest.raises(PropertyViolated, match=r"agreement|order|validity|exactly once"):
         lying.run()

@@ -10,6 +10,7 @@ import pytest
 from fault_worlds import loaded
 
 from consensus_bench.measure.execution import run_and_check
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
 
@@ -31,7 +32,7 @@ def checked_world(protocol: str, fault: str) -> World:
 
 def longest_outage_s(world: World) -> float:
     """Return the longest interval under load without any response."""
-    answered = world.operations.column("answered_ns")
+    answered = operations_of(world).answered_ns
     return float(np.diff(np.sort(answered[(answered > 0) & (answered < 10 * SECOND_NS)])).max()) / SECOND_NS
 
 

@@ -10,6 +10,7 @@ import pytest
 from fault_worlds import Pinger, loaded, pings_received, run_toys
 from worlds import MS, geography, uniform
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
 
@@ -95,7 +96,7 @@ def test_clients_cut_off_from_the_leader_succeed_on_retry() -> None:
     world = loaded("raft", ["partition:leader|clients@3"], client_timeout_ms=500.0)
     world.run()
     assert len(world.elections) == 1
-    due, answered = world.operations.column("due_ns"), world.operations.column("answered_ns")
+    due, answered = operations_of(world).due_ns, operations_of(world).answered_ns
     assert (answered > 0).all()
     late = due > 3 * SECOND_NS
     assert late.sum() > 50

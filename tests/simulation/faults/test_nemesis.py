@@ -6,6 +6,7 @@ import pytest
 from fault_worlds import MATRIX, PROTOCOLS, loaded
 from worlds import geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.operations import KINDS, NEVER
@@ -27,9 +28,7 @@ def with_nemesis(protocol: str, seed: int, replicas: int = 5) -> World:
 def linearizable(world: World) -> str:
     names = ("client", "key", "kind", "value", "result", "sent_ns", "answered_ns")
     history = History()
-    for client, key, kind, value, result, sent, answered in zip(
-        *(world.operations.column(name).tolist() for name in names), strict=True
-    ):
+    for client, key, kind, value, result, sent, answered in operations_of(world).tuples(*names):
         history.append(
             client, key, KINDS[kind], value, None if result == NEVER else result, sent,
             None if answered == NEVER else answered,
@@ -46,7 +45,7 @@ def test_checks_pass_and_all_operations_complete_after_healing(protocol: str, se
     assert len(world.fault_log) >= 3, "too few faults were injected"
     assert all(check.verdict == "holds" for check in world.verifier.finish())
     assert linearizable(world) == "holds"
-    answered = world.operations.column("answered_ns")
+    answered = operations_of(world).answered_ns
     assert (answered > 0).all()
     assert (answered > 13 * SECOND_NS).sum() > 5 * replicas
 
@@ -58,7 +57,7 @@ def test_a_nemesis_run_is_deterministic(protocol: str) -> None:
     for world in (first, second):
         world.run()
     assert first.fault_log == second.fault_log
-    assert (first.operations.table() == second.operations.table()).all()
+    assert operations_of(first) == operations_of(second)
     assert first.usage() == second.usage()
 
 
@@ -74,7 +73,7 @@ def test_nemesis_faults_replay_as_a_list() -> None:
     for world in (drawn, listed):
         world.run()
     assert drawn.fault_log == listed.fault_log
-    assert (drawn.operations.table() == listed.operations.table()).all()
+    assert operations_of(drawn) == operations_of(listed)
 
 
 @pytest.mark.slow

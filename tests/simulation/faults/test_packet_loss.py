@@ -15,6 +15,7 @@ from fault_worlds import PROTOCOLS, Pinger, latencies_ms, loaded, pings_received
 from worlds import MS, Ping, Toy, geography, toy_world, uniform
 
 from consensus_bench.contract import Context
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.protocols.toolkit import chunk_bytes
 from consensus_bench.simulation.clock import ProcessGenerator
 from consensus_bench.simulation.faults.parsing import parse_faults
@@ -144,9 +145,9 @@ def test_packet_loss_causes_no_client_retries(protocol: str) -> None:
     """If whole messages were dropped instead, clients would time out."""
     world = loaded(protocol, ["lossy-link:all@0,rate=0.02", "duplicating-link:all@0", "reordering-link:all@0"])
     world.run()
-    column = world.operations.column
-    assert (column("answered_ns") > 0).all()
-    assert (column("attempts") == 1).all()
+    operations = operations_of(world)
+    assert (operations.answered_ns > 0).all()
+    assert (operations.attempts == 1).all()
 
 
 def large_writes(protocol: str, fault: str, rate: float, size: int, **settings: Any) -> World:
@@ -161,16 +162,16 @@ def large_writes(protocol: str, fault: str, rate: float, size: int, **settings: 
 def test_a_message_larger_than_the_window_under_loss_takes_several_round_trips() -> None:
     """At 1 % loss the window is 17,700 bytes, so 64 kB need four of them. The window recovers with the link."""
     world = large_writes("raft", "lossy-link:all@0+5,rate=0.01", 2, 64_000)
-    due_s = world.operations.column("due_ns") / 1e9
+    due_s = operations_of(world).due_ns / 1e9
     latency = np.array(latencies_ms(world, 0))
     assert latency[(due_s > 0.5) & (due_s < 4.5)].min() == pytest.approx(4 * 70, rel=0.1)
     assert latency[due_s > 6].max() < 1.2 * 70
 
 
 def longest_wait_s(world: World) -> float:
-    column = world.operations.column
-    assert (column("answered_ns") > 0).all()
-    return (column("answered_ns") - column("due_ns")).max() / 1e9
+    operations = operations_of(world)
+    assert (operations.answered_ns > 0).all()
+    return operations.latency_ns.max() / 1e9
 
 
 @pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
@@ -183,7 +184,7 @@ def test_the_window_of_a_loss_ends_with_the_loss(protocol: str) -> None:
 
 def test_the_longer_of_two_losses_still_limits_the_window() -> None:
     world = large_writes("raft", "lossy-link:all@0+5,rate=0.01 lossy-link:all@0+2,rate=0.001", 2, 64_000)
-    due_s = world.operations.column("due_ns") / 1e9
+    due_s = operations_of(world).due_ns / 1e9
     assert np.array(latencies_ms(world, 0))[due_s < 4.5].min() == pytest.approx(4 * 70, rel=0.1)
 
 

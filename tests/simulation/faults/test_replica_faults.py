@@ -11,6 +11,7 @@ from text_checks import in_order
 from worlds import MS, Ping, Toy, geography, toy_world, uniform
 
 from consensus_bench.contract import OPERATOR, ChangeMembers, Command, ConfigError, Context, HandOver
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.faults.parsing import parse_fault
 from consensus_bench.simulation.network import NO_JITTER, Jitter
 from consensus_bench.simulation.profiles import Profile
@@ -85,8 +86,8 @@ def test_the_first_leader_stands_in_under_a_leaderless_protocol() -> None:
 def test_clients_crash_and_restart_with_their_site() -> None:
     world = loaded("raft", ["crash:p2@1+1,clients=true"], duration_s=3.5)
     world.run()
-    here = world.operations.column("site") == 2
-    due, answered = world.operations.column("due_ns"), world.operations.column("answered_ns")
+    here = operations_of(world).site == 2
+    due, answered = operations_of(world).due_ns, operations_of(world).answered_ns
     down = (due > 1 * SECOND_NS) & (due < 2 * SECOND_NS)
     assert not (here & down).any()
     assert (~here & down).sum() > 50
@@ -101,7 +102,7 @@ def test_a_crashed_site_has_no_open_loop_arrivals(clients: bool) -> None:
     faults = [f"crash:p2@1+1,clients={str(clients).lower()}"]
     world = loaded("raft", faults, workload=Workload(rate=100.0, swaps=0.5), duration_s=5.0)
     world.run()
-    due = world.operations.column("due_ns")[world.operations.column("site") == 2]
+    due = operations_of(world).due_ns[operations_of(world).site == 2]
     assert ((due > 1 * SECOND_NS) & (due < 2 * SECOND_NS)).any() != clients
     assert (due > 2 * SECOND_NS).sum() > 40
 
@@ -196,10 +197,10 @@ def test_a_short_leader_pause_only_delays_responses() -> None:
     """The pause is shorter than the election timeout."""
     world = loaded("raft", ["pause:leader@3+0.6"])
     world.run()
-    answered = world.operations.column("answered_ns")
+    answered = operations_of(world).answered_ns
     assert (answered > 0).all()
     assert len(world.elections) == 1
-    assert (world.operations.column("attempts") == 1).all()
+    assert (operations_of(world).attempts == 1).all()
     assert not ((answered > 3.1 * SECOND_NS) & (answered < 3.6 * SECOND_NS)).any()
     assert ((answered > 3.6 * SECOND_NS) & (answered < 3.8 * SECOND_NS)).sum() > 5
 
@@ -225,8 +226,8 @@ def test_a_slow_cpu_adds_latency_and_cpu_time() -> None:
     for start, end in ((1, 3), (3.2, 6), (6.5, 9.5)):
         pair = []
         for world in (slow, fast):
-            due = world.operations.column("due_ns") / SECOND_NS
-            latency = world.operations.column("answered_ns") - world.operations.column("due_ns")
+            due = operations_of(world).due_ns / SECOND_NS
+            latency = operations_of(world).latency_ns
             pair.append(latency[(due > start) & (due < end)].mean() / MS)
         means.append(pair[0] - pair[1])
     assert means[1] > 5, "mean latency rises by over 5 ms during the fault"
@@ -366,7 +367,7 @@ def test_fault_support_changes_nothing_before_the_first_fault(protocol: str) -> 
     healthy, faulty = loaded(protocol, crashable=True), loaded(protocol, ["clock-skew:p0@9.99 s"])
     for world in (healthy, faulty):
         world.run()
-    assert (healthy.operations.table() == faulty.operations.table()).all()
+    assert operations_of(healthy) == operations_of(faulty)
     assert healthy.usage() == faulty.usage()
 
 

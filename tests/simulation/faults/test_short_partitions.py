@@ -4,6 +4,7 @@ import pytest
 from fault_worlds import latencies_ms, loaded
 from worlds import uniform
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.workload import Workload
 
 SLOW = pytest.mark.slow
@@ -34,7 +35,7 @@ def run(faults, protocol="raft", **changes):
 def test_a_site_is_served_soon_after_its_link_heals(protocol, options, route, cut):
     world = run([f"partition:{cut}@0.6+0.2"], protocol, options=options, route=route)
     assert 200 < max(latencies_ms(world, 1)) < 320
-    assert set(world.operations.column("attempts")) == {1}
+    assert set(operations_of(world).attempts) == {1}
 
 
 def test_a_request_is_held_beyond_its_timeout():
@@ -45,7 +46,7 @@ def test_a_request_is_held_beyond_its_timeout():
 
 def test_a_request_that_awaits_a_retransmission_is_held_too():
     world = run(["lossy-link:p1>p0@0.5+0.1,rate=0.9", "partition:p1>p0@0.6+0.35"])
-    assert set(world.operations.column("attempts")) == {1}
+    assert set(operations_of(world).attempts) == {1}
 
 
 @pytest.mark.parametrize("route", ["nearest", "direct"])

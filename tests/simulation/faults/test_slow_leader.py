@@ -9,6 +9,7 @@ from checking_helpers import slow
 from fault_worlds import loaded
 from worlds import MS, geography
 
+from consensus_bench.measure.operations import operations_of
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 
@@ -28,6 +29,6 @@ def test_waiting_for_a_slow_leader_disk_costs_two_fsyncs_once_requests_overlap(
         duration_s=3.0, options={"respond_on_quorum": False},
     )  # fmt: skip
     world.run()
-    latency_ns = world.operations.column("answered_ns") - world.operations.column("due_ns")
+    latency_ns = operations_of(world).latency_ns
     assert np.median(latency_ns) / MS == pytest.approx(fsyncs * (extra_ms + 0.3), abs=0.5)
     assert len(world.elections) == 1
