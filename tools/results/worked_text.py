@@ -13,10 +13,10 @@ import pandas as pd
 from tools.results.worked_commands import COMMANDS, FOLDER, PAGES
 
 _SHOWN: Final = {
-    "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop", "silent server"),
+    "kubernetes-etcd": ("in the flags", "Election timeout for", "fsyncs took over", "Writes stop"),
     "etcd-maximum": ("THROUGHPUT",),
     "etcd-crash": ("downtime (median",),
-    "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "silent server", "no witnesses"),
+    "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "no witnesses"),
     "split-votes": ("downtime (median",),
     "stale-replica": ("downtime (median",),
     "leaderless": ("LATENCY", "THROUGHPUT"),
