@@ -105,7 +105,7 @@ READERS = {".csv": pd.read_csv, ".parquet": pd.read_parquet, "checks.json": pd.r
 
 
 def test_every_command_is_listed():
-    assert row_names(PAGE.partition("\n## ")[0]) == {*COMMANDS}
+    assert row_names(SECTIONS["Commands"]) == {*COMMANDS}
 
 
 @pytest.mark.parametrize(("command", "file"), SCHEMAS)
