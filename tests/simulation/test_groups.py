@@ -39,7 +39,7 @@ ALONE = {
 
 def assert_identical(plain, grouped):
     assert len(plain.table) > 20
-    assert plain.table.tobytes() == grouped.table.tobytes()
+    assert plain.table == grouped.table
     assert plain.result.checks == grouped.result.checks
     for name in ("usage", "facts", "elections", "faults", "lags"):
         assert getattr(plain.result.numbers, name) == getattr(grouped.result.numbers, name)

@@ -114,7 +114,7 @@ def pinned(run):
     checks = {check.property: f"{check.verdict} ({check.checked})" for check in result.checks}
     numbers = result.numbers
     latencies = {"commit": numbers.commit, "execute": numbers.execute, **numbers.by_kind}
-    values = {"operations": digest(table), "checks": checks}
+    values = {"operations": digest(table.array), "checks": checks}
     values["mean_ms"] = {name: each.mean_ms for name, each in latencies.items()}
     return as_lines(values) + as_lines(replace(numbers, commit=None, execute=None, by_kind={}))
 
