@@ -48,6 +48,13 @@ def test_a_downtime_that_depends_on_the_load_has_the_workload(protocol, workload
     assert {run.settings.workload.conflict for run in runs_of(setup, PRIVATE_KEYS)} == {0}
 
 
+def test_a_trial_without_retries_does_not_wait_for_the_crashed_site():
+    [trial, *_] = runs_of(setup_of("epaxos", workload={"rate": 100}), SURVIVING_SITES)
+    impact = run_trial(trial).impact
+    assert [impact.outages[site].ongoing for site in trial.sites].count(True) == 1
+    assert impact.ending.state == "recovered" and impact.duration_s < trial.settings.duration_s / 2
+
+
 @pytest.mark.parametrize("protocol", ["raft", "epaxos"])
 def test_without_a_surviving_site_all_trials_have_the_workload(protocol):
     setup = setup_of(protocol, **ALONE)
