@@ -36,9 +36,10 @@ def test_the_navigation_has_every_page_of_the_manual_once():
     assert len(listed) == len(set(listed))
 
 
-def test_the_navigation_opens_with_the_installation_and_the_worked_questions():
-    start, questions, *_ = sections(ROOT).values()
+def test_the_navigation_opens_with_the_installation_the_tasks_and_the_worked_questions():
+    start, tasks, questions, *_ = sections(ROOT).values()
     assert "docs/installation.md" in start.values()
+    assert next(iter(tasks.values())) == "docs/tutorial.md"
     pages = ("kubernetes-etcd", "etcd-capacity", "two-data-centres", "raft-or-multi-paxos", "leaderless")
     assert list(questions.values()) == [f"docs/{page}.md" for page in pages]
 
