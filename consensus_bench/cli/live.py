@@ -76,7 +76,6 @@ def command(
     from consensus_bench.api.scenarios import read_scenario
     from consensus_bench.live.calibration import DEFAULTS
     from consensus_bench.live.scenario import prepare_live
-    from consensus_bench.scenario.chosen import stated_values
 
     as_json = flags.pop("as_json")
     quiet = flags.pop("quiet")
@@ -86,8 +85,7 @@ def command(
     if calibrate is None:
         ctx.exit(_run(source, changes, etcd, as_json, quiet, no_report))
     inputs = [Path(each) for each in (scenario, flags.get("profile")) if each]
-    stated = stated_values(source.data, changes, keeps_lengths=False)
-    _calibrate(prepare_live(DEFAULTS | stated, changes, source.where, etcd), calibrate, as_json, quiet, inputs)
+    _calibrate(prepare_live(DEFAULTS | source.data, changes, source.where, etcd), calibrate, as_json, quiet, inputs)
 
 
 def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: bool, quiet: bool, no_report: bool) -> int:

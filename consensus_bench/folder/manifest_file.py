@@ -13,6 +13,8 @@ from consensus_bench.scenario.input_names import without_copied_paths
 
 MANIFEST: Final = "manifest.json"
 SCENARIO_FILE: Final = "scenario.toml"
+DEFAULT_LOAD: Final = "has_default_load"
+"""This key of a manifest is true if the command chose a rate, because the user gave no load."""
 
 
 class Violation(msgspec.Struct, frozen=True):

@@ -17,10 +17,9 @@ from consensus_bench.lab.output_folder import OutputFolder
 from consensus_bench.lab.provenance import code_state
 from consensus_bench.lab.workers import Processes
 from consensus_bench.measure.limits import Limit, LimitCaveats
-from consensus_bench.scenario.chosen import with_chosen
 from consensus_bench.scenario.ignored import ignored_settings, warn_of
 from consensus_bench.scenario.resolve import Setup
-from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.scenario_file import saved_text
 
 
 class Job(NamedTuple):
@@ -48,8 +47,7 @@ def run_scenario(
     warn_of(ignored_settings(setup).values())
     warn_of_database(setup)
 
-    kind = {} if type(scenario) is Scenario else {"kind": scenario.command}
-    saved: Tables = {SCENARIO_FILE: scenario_toml(kind | with_chosen(scenario))}
+    saved: Tables = {SCENARIO_FILE: saved_text(scenario)}
     inputs = UsedInputs.of(setup)
     folder = OutputFolder(
         scenario.name, scenario.identity(), code_state(setup), scenario.out, files, saved=saved, inputs=inputs

@@ -13,7 +13,7 @@ import msgspec
 
 from consensus_bench.files.input_records import given_name
 from consensus_bench.folder.etcd_database import warn_of_database
-from consensus_bench.folder.manifest_file import Violation
+from consensus_bench.folder.manifest_file import DEFAULT_LOAD, Violation
 from consensus_bench.lab.conduct import RunFolder
 from consensus_bench.lab.provenance import trace_manifest
 from consensus_bench.measure.metrics.plausibility import jitter_cv
@@ -68,6 +68,8 @@ def manifest_of(
         **failed_checks(setup, finished, command),
         "leaders": _leaders(setup, finished),
     }
+    if setup.scenario.has_default_load:
+        manifest[DEFAULT_LOAD] = True
     leader_shares = _leader_shares(setup, finished)
     if leader_shares:
         manifest["leader_shares"] = leader_shares

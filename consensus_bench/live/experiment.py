@@ -43,7 +43,7 @@ from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import KIND, Failover
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.scenario import scenario_toml
+from consensus_bench.scenario.scenario_file import scenario_toml
 from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.workload import Workload
 

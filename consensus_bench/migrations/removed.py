@@ -16,6 +16,7 @@ _INSTEAD: Final = {
     "--table-rules": _ONE_READER,
     "table_rules": _ONE_READER,
     "table.rules": _ONE_READER,
+    "chosen": "omit it; a saved scenario has the given settings, and then the table resolved",
     "former_lengths": "set duration instead",
     "short_light_runs": "set duration instead",
     "workload.response_version": "set workload.preloaded=false and workload.swaps=0.5 instead",

@@ -17,7 +17,7 @@ from consensus_bench.migrations.defaults import (
     with_former_defaults,
     with_former_responses,
 )
-from consensus_bench.migrations.nested import Data, dotted, in_varied_tables, setting_tables, workload_of
+from consensus_bench.migrations.nested import Data, dotted, in_varied_tables, setting_tables, varied, workload_of
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 
 SCENARIO_VERSION: Final = 15
@@ -36,6 +36,8 @@ _ALWAYS_SAVED: Final = {
 }  # fmt: skip
 """The first two releases saved all these keys of a comparison, which nobody writes by hand."""
 _SINCE_SECOND_RELEASE: Final = {"zone_rtt_ms", "precision", "vary", "points"}
+_LOAD: Final = {"rate", "clients", "think_ms"}
+"""A file with none of these gets today's default load, for which its chosen lengths would not hold."""
 _FAULT_KEYS: Final = ("faults", "background", "nemesis")
 
 
@@ -65,6 +67,39 @@ def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}
         if not has_all_costs:
             notes.append(_TODAYS_COSTS)
     return Migrated(data, notes)
+
+
+def split_saved(data: Data, stored: Mapping[str, Any]) -> tuple[Data, Data]:
+    """Return the given and the resolved settings of ``data``, which is the file ``stored`` after its migration.
+
+    Up to format 14, a saved file had all its settings in one place. Its table ``chosen`` repeated those that nobody had
+    given, so a value that differs from it was edited. Any other file has only given settings.
+    """
+    chosen = data.get("chosen", {})
+    if not isinstance(chosen, Mapping) or not (chosen or stored.keys() >= _ALWAYS_SAVED):
+        return data, {}
+
+    whole = {key: value for key, value in data.items() if key != "chosen"}
+    if "at" in chosen and isinstance(faults := whole.get("faults"), list):
+        whole["faults"] = [_without_start(fault, chosen["at"]) for fault in faults]
+    if "client_sites" in chosen and whole.get("client_sites") == chosen["client_sites"]:  # they follow edited sites
+        del whole["client_sites"]
+
+    given = {key: value for key, value in whole.items() if key not in chosen or chosen[key] != value}
+    if isinstance(workload := whole.get("workload"), Mapping):
+        is_open_loop = "rate" in chosen  # otherwise even a chosen number of clients is the file's load
+        again = [key for key in chosen if workload.get(key) == chosen[key] and (key != "clients" or is_open_loop)]
+        given["workload"] = {key: value for key, value in workload.items() if key not in again}
+    names = {key.removeprefix("workload.") for key in (*varied(whole), *(workload_of(whole) or ()))}
+    return given, whole if names & _LOAD and not whole.get("limits") else {}
+
+
+def _without_start(fault: Any, seconds: Any) -> Any:
+    """Let a fault that starts at the chosen time follow the setting ``at``."""
+    if not isinstance(fault, Mapping) or not isinstance(seconds, int | float):
+        return fault
+    is_chosen = fault.get("at") in (f"{seconds:g} s", f"{1000 * seconds:g} ms")
+    return {key: value for key, value in fault.items() if key != "at" or not is_chosen}
 
 
 def _format_of(stored: Mapping[str, Any], is_in_run_folder: bool) -> int:

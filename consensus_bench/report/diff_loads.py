@@ -5,16 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from consensus_bench.folder.manifest_file import SCENARIO_FILE, read_manifest
+from consensus_bench.folder.manifest_file import DEFAULT_LOAD, read_manifest
 from consensus_bench.folder.study import own_manifests
 from consensus_bench.folder.typed_manifest import Manifest, RecordedWorkload
-from consensus_bench.scenario.chosen import CHOSEN
-from consensus_bench.scenario.toml import load_toml
 
 
 def other_chosen_load(before: Path, after: Path) -> str:
     """If ``after`` chose a rate that is not the load of ``before``, say so, and name the flag to repeat it with."""
-    if "rate" not in _chosen(after):
+    if not (read_manifest(after) or {}).get(DEFAULT_LOAD):
         return ""
 
     old = _workloads(before)
@@ -26,14 +24,6 @@ def other_chosen_load(before: Path, after: Path) -> str:
             both = " both" if len({each.rate for each in old.values()}) > 1 else ""
             return f"{before} had {had}, but {after} chose {new.rate:g} ops/s; repeat{both or ' it'} with {flag}"
     return ""
-
-
-def _chosen(folder: Path) -> dict[str, Any]:
-    """A study's scenario file may be the user's own, so its manifest has the table too."""
-    manifest = read_manifest(folder) or {}
-    file = folder / SCENARIO_FILE
-    saved = load_toml(file, "a scenario in TOML") if CHOSEN not in manifest and file.is_file() else manifest
-    return dict(saved.get(CHOSEN, {}))
 
 
 def _workloads(folder: Path) -> dict[frozenset[tuple[str, Any]], RecordedWorkload]:

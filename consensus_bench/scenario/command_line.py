@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec.structs import asdict
 
 from consensus_bench.inputs.workloads.sources import parse_workload, source_table, with_default_clients
-from consensus_bench.scenario.chosen import states_load
-from consensus_bench.scenario.fields import Given, as_text, table_at
+from consensus_bench.scenario.fields import as_text, table_at
 from consensus_bench.scenario.profile_tables import profile_flags
 from consensus_bench.scenario.scenario import Scenario
-from consensus_bench.scenario.stored_scenarios import in_current_format
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.nemesis import SAFE
 from consensus_bench.simulation.faults.parsing import parse_faults
@@ -31,7 +30,7 @@ def command_line(scenario: Scenario, command: str = "compare", default: Scenario
 
     A setting that no command derives needs no flag if it has its value in ``default``.
     """
-    given = _stated(scenario, default) if scenario.given is None else in_current_format(scenario.given)
+    given = _stated(scenario, default) if scenario.given is None or scenario.given.resolved else scenario.given.values
     declared = scenario.declared()
     return scenario.command_line(
         command,
@@ -53,8 +52,8 @@ def _derived_keys(scenario: Scenario) -> list[str]:
     return ["sites", *(each.key for each in scenario.offered() if each.is_derived)]
 
 
-def _stated(scenario: Scenario, default: Scenario) -> Given:
-    """Return the settings that leave a command no length to choose, for a scenario that it did not complete."""
+def _stated(scenario: Scenario, default: Scenario) -> dict[str, Any]:
+    """Return the settings that leave a command no length to choose, for a scenario that it did not choose."""
     needless: dict[str, Any] = {"client_timeout_ms": scenario.default_client_timeout_ms()}
     if scenario.client_sites and not any(table.get("witnesses") for table in scenario.options.values()):
         needless["client_sites"] = tuple(site for site in scenario.sites if site not in scenario.witnesses)
@@ -84,7 +83,7 @@ def _option_flags(scenario: Scenario) -> list[str]:
     return args
 
 
-def _workload(scenario: Scenario, default_clients: int, stated: Given) -> list[str]:
+def _workload(scenario: Scenario, default_clients: int, stated: Mapping[str, Any]) -> list[str]:
     """Return the flags that select the workload and override its values."""
     workload = scenario.workload
     args = [] if workload.name == "conflict" else ["--workload", workload.name]
@@ -95,7 +94,7 @@ def _workload(scenario: Scenario, default_clients: int, stated: Given) -> list[s
     return args
 
 
-def _workload_table(scenario: Scenario, default_clients: int, stated: Given) -> dict[str, Any]:
+def _workload_table(scenario: Scenario, default_clients: int, stated: Mapping[str, Any]) -> dict[str, Any]:
     """Return the workload's source, followed by the values that do not follow from it."""
     workload = scenario.workload
     given = source_table(workload)
@@ -116,10 +115,11 @@ def _workload_table(scenario: Scenario, default_clients: int, stated: Given) -> 
             given["checker_swaps"] = True
 
     given = {key: value for key, value in given.items() if key in stated or key not in _DERIVED_IN_WORKLOAD}
-    if workload.rate and workload.rate == scenario.chosen.get("rate"):
+    if not scenario.states_load({"workload": stated}):
         given.pop("rate", None)
+    elif workload.rate and workload.clients == implied.clients:
         given.pop("clients", None)
-    elif not states_load(scenario, {"workload": given}):
+    elif not scenario.states_load({"workload": given}):
         given["clients"] = workload.clients  # even their default number asks for a closed loop
     return given
 

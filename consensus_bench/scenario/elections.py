@@ -14,6 +14,7 @@ from consensus_bench.scenario import shared_settings as shared
 from consensus_bench.scenario.conditions import ZONES, has_zones
 from consensus_bench.scenario.fields import Config, Setting
 from consensus_bench.scenario.flag_values import names, range_ms, settings_of
+from consensus_bench.scenario.given import Given
 from consensus_bench.scenario.option_defaults import of_classes, recorded_options
 from consensus_bench.topology.table_format import TableFormat
 
@@ -83,6 +84,7 @@ class Elections(Config, frozen=True, kw_only=True):
     out: Annotated[str, shared.OUT] = ""
     limits: Annotated[tuple[str, ...], replace(
         shared.LIMITS, help="Exit with status 1 if this limit is exceeded (repeatable), such as p99_ms=1000.")] = ()
+    given: Given | None = None
 
     shorthands: ClassVar[tuple[Setting, ...]] = (
         replace(shared.HEARTBEAT, default_text="half the shortest election timeout", into="options.*.heartbeat_ms"),

@@ -10,7 +10,18 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from operator import attrgetter
-from typing import Any, ClassVar, Final, Literal, NamedTuple, Self, TypeAlias, get_args, get_origin, get_type_hints
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    ClassVar,
+    Final,
+    Literal,
+    NamedTuple,
+    Self,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
 import msgspec
 from msgspec.structs import replace
@@ -20,6 +31,9 @@ from consensus_bench.files.shell import quoted
 from consensus_bench.migrations.nested import dotted
 from consensus_bench.migrations.removed import removal
 from consensus_bench.scenario.input_names import with_forward_slashes
+
+if TYPE_CHECKING:
+    from consensus_bench.scenario.given import Given
 
 _SHORT_FORMS: Final = {"workload": "preset", "profile": "base"}
 """Tables that may be given as a string: ``workload = "zipf"`` means ``workload = {preset = "zipf"}``."""
@@ -73,7 +87,7 @@ class Setting(msgspec.Struct, frozen=True, eq=False):
     default_text: str = ""
     """Describes a default that depends on other settings."""
     is_derived: bool = False
-    """Whether the command derives the value from other settings unless it is given. It is then saved as chosen."""
+    """Whether the command derives the value from other settings unless it is given."""
     fixed: str = ""
     """The reason why a study cannot vary the setting, if it cannot."""
     affects_results: bool = True
@@ -154,10 +168,6 @@ class _UnknownKey(ConfigError, TypeError):
     """An unknown setting. It is also a ``TypeError``, which Python raises for an unknown keyword."""
 
 
-Given: TypeAlias = Mapping[str, Any]
-"""Only what the user stated: the scenario file, the flags and the keywords, merged and in their stored form."""
-
-
 class Flags(dict[str, Any]):
     """Settings from the command line. Error messages spell their names as flags."""
 
@@ -232,6 +242,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
             text = str(error) if isinstance(error, ConfigError) else readable_error(error)
             kind = _UnknownKey if isinstance(error, _UnknownKey) else ConfigError
             raise kind(f"{where}: {text}" if where else text) from error
+
+    @classmethod
+    def from_given(cls, given: Given, where: str = "") -> Self:
+        """Like ``of``, but keep what was ``given`` in the field of that name. A ``Scenario`` is ``completed``."""
+        return replace(cls.of(given.settings, where), given=given)
 
     @classmethod
     def from_values(cls, values: dict[str, Any]) -> Self:

@@ -2,29 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.registry import GROUPED
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.scenario.scenario import Scenario
-from consensus_bench.scenario.shared_settings import DEFAULT_PROTOCOLS
 from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.workload import OPEN_LOOP_PRIVATE_KEYS
-
-
-def with_grouped_default(data: dict[str, Any]) -> dict[str, Any]:
-    """Add Raft with groups to the default protocols, if the unvalidated scenario ``data`` sets or varies ``groups``."""
-    options = data.get("options")
-    tables = (options.get("*") if isinstance(options, Mapping) else None, data.get("vary"))
-    has_count = any(isinstance(table, Mapping) and "groups" in table for table in tables)
-    if has_count and "protocols" not in data and data.get("kind") != "elections":
-        return {**data, "protocols": [*DEFAULT_PROTOCOLS, f"raft{GROUPED}"]}
-    return data
 
 
 def with_groups(scenario: Scenario, geography: Geography, grouped: Sequence[Any]) -> tuple[Scenario, Geography]:

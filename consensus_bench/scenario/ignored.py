@@ -10,7 +10,7 @@ import msgspec
 from consensus_bench.contract.registry import has_groups
 from consensus_bench.inputs.notices import Doubt, warn_once
 from consensus_bench.inputs.workloads.sources import parse_workload, source_table
-from consensus_bench.scenario.fields import Condition, Config, Setting, as_text
+from consensus_bench.scenario.fields import Condition, Config, Setting, as_text, table_at
 from consensus_bench.scenario.option_defaults import default_values
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.scenario import Scenario
@@ -113,10 +113,11 @@ def _is_changed(setup: Setup, table: str, entry: str) -> bool:
     if table == "profile":  # a profile file describes a machine, whichever protocols run on it
         name = setup.profile.name
         return name in profile_names() and getattr(setup.profile, entry) != getattr(find_profile(name), entry)
+    if scenario.given and entry not in table_at(scenario.given.values, "workload"):
+        return False
     workload = scenario.workload
     preset = parse_workload(source_table(workload))
     implied = {"clients": scenario.declared()["clients"].default, "think_ms": scenario.default_think_ms()}
-    implied |= scenario.chosen
     return getattr(workload, entry) not in (getattr(preset, entry), implied.get(entry))
 
 

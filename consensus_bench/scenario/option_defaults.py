@@ -15,7 +15,6 @@ import msgspec
 from consensus_bench.contract import Replica
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry, with_labels
 from consensus_bench.migrations.defaults import OF_CLASS
-from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.scenario.system_presets import PRESETS, options_under_load
 
 OptionTables: TypeAlias = Mapping[str, Mapping[str, Any]]
@@ -81,15 +80,15 @@ def ancestors(protocol: type[Replica]) -> Iterator[tuple[str, type[Replica]]]:
             yield name, preset
 
 
-def versioned(data: Mapping[str, Any], protocols: Iterable[str]) -> dict[str, Any]:
-    """Add the format version and the ``defaults`` table to ``data``."""
+def defaults_to_record(data: Mapping[str, Any], protocols: Iterable[str]) -> dict[str, Any]:
+    """Return the table ``defaults`` for the scenario ``data``."""
     derived = _SET_BY_ELECTIONS if data.get("kind") == "elections" else ()
     defaults = {}
     for label, protocol in _labelled(protocols):
         values = _fixed_defaults(protocol) | _recorded(label, protocol, data.get("defaults", {}))
         unset = _unset(values, label, data.get("options", {}))
         defaults[label] = {name: value for name, value in unset.items() if name not in derived}
-    return {"version": SCENARIO_VERSION, **data, "defaults": defaults}
+    return defaults
 
 
 def recorded_options(protocols: Iterable[str], options: OptionTables, defaults: OptionTables) -> dict[str, Any]:

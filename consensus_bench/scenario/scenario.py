@@ -9,42 +9,35 @@ import math
 import re
 from collections.abc import Callable, Collection, Mapping
 from functools import cache
-from pathlib import Path
 from typing import Annotated, Any, ClassVar, Final, Literal, Self, TypeAlias, TypeVar, get_type_hints
 
 import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.registry import named_in
-from consensus_bench.inputs.notices import print_note
 from consensus_bench.inputs.workloads.sources import (
     WORKLOAD_KEYS,
-    is_workload_file,
+    file_states_load,
+    is_complete,
     parse_workload,
     trace_end_s,
-    without_preset_values,
     workload_table,
 )
 from consensus_bench.scenario import conditions, flag_values
 from consensus_bench.scenario import shared_settings as shared
-from consensus_bench.scenario.fields import Config, Given, Setting, as_text
-from consensus_bench.scenario.input_names import without_copied_paths
-from consensus_bench.scenario.option_defaults import recorded_options, versioned
-from consensus_bench.scenario.profile_tables import inlined, overridden, parse_profile, resolved
-from consensus_bench.scenario.saved_inputs import with_recorded_matrix, with_saved_inputs
-from consensus_bench.scenario.setting_names import expand_shorthands
+from consensus_bench.scenario.fields import Config, Setting, as_text, table_at
+from consensus_bench.scenario.given import Given, expand_shorthands, in_current_format, require_tables
+from consensus_bench.scenario.option_defaults import recorded_options
+from consensus_bench.scenario.profile_tables import parse_profile, resolved
 from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.scenario.site_loads import site_loads
 from consensus_bench.scenario.site_timeouts import flattened
-from consensus_bench.scenario.stored_scenarios import in_current_format, manifest_beside, upgrade_scenario
-from consensus_bench.scenario.toml import load_toml, to_toml
 from consensus_bench.scenario.trial_length import ends_after_retry_s, extra_s, first_election_s
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
-from consensus_bench.simulation.workload import DEFAULT_WORKLOAD, PRESETS, Workload
+from consensus_bench.simulation.workload import DEFAULT_WORKLOAD, Workload
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
 from consensus_bench.topology.deployment import abbreviate_zones, saved_share
 from consensus_bench.topology.matrix import ZONE_RTT_MS
@@ -56,6 +49,9 @@ MIN_REPLICAS: Final = 3
 AUTO_CONFLICTS: Final = (0.0, 2.0, 10.0, 25.0, 50.0, 100.0)
 LOCAL_THINK_MS: Final = 10.0
 """The default think time with local reads. They take almost no time, so nothing else would pace a closed loop."""
+
+LOAD: Final = frozenset(("rate", "clients", "think_ms"))
+"""Any of these keys of a workload states its load."""
 
 MAX_SEED: Final = 2**31 - 1
 MAX_NAME: Final = 100
@@ -206,8 +202,6 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, shared.OUT] = ""
     limits: Annotated[tuple[str, ...], shared.LIMITS] = ()
-    chosen: dict[str, Any] = msgspec.field(default_factory=dict)
-    """The values that the command chose itself. This is a record for the saved scenario, and not a setting."""
     given: Given | None = None
     """The settings from which a command completed this scenario. Without them, every value counts as stated."""
 
@@ -251,7 +245,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def from_values(cls, values: dict[str, Any]) -> Self:
         values = in_current_format(values)
         defaults = values.pop("defaults", {})
-        _require_tables(defaults, "defaults")
+        require_tables(defaults, "defaults")
         values = _with_flat_options(values, cls.__struct_fields__)
 
         given_workload = values.get("workload", {})
@@ -316,6 +310,17 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         operations = self.workload.rate * (self.duration - self.warmup) or _SEARCH_OPERATIONS
         return site_loads(shares, self.least_samples / operations)
 
+    def states_load(self, stated: Mapping[str, Any]) -> bool:
+        """Whether the ``stated`` settings, or their workload file, leave no rate to the command."""
+        if not self.highest_default_rate or self.workload.keys == "trace" or LOAD & table_at(stated, "workload").keys():
+            return True
+        return not is_complete(stated.get("workload")) and file_states_load(self.workload.name)
+
+    @property
+    def has_default_load(self) -> bool:
+        """Whether a command chose the rate, because the user gave no load."""
+        return self.given is not None and not self.states_load(self.given.values)
+
     @property
     def has_local_reads(self) -> bool:
         """Whether the workload has reads, and any protocol serves them from local state."""
@@ -332,7 +337,7 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     def __eq__(self, other: object) -> bool:
         """Compare the settings, regardless of who chose them."""
-        settings = (name for name in self.__struct_fields__ if name not in ("chosen", "given"))
+        settings = (name for name in self.__struct_fields__ if name != "given")
         return type(other) is type(self) and all(getattr(self, name) == getattr(other, name) for name in settings)
 
     def __ne__(self, other: object) -> bool:
@@ -428,111 +433,21 @@ def _check_levels(name: str, levels: Levels, low: float, high: float) -> None:
 
 S = TypeVar("S", bound=Scenario)
 
-_NESTED: Final = ("workload", "options", "nemesis", "table", "vary")
-
-
 type_hints = cache(get_type_hints)
 """A cached ``get_type_hints``. A study calls it for every combination of settings."""
 
 
 def make_scenario(data: Mapping[str, Any], where: str = "") -> Scenario:
-    """Build and validate a scenario from plain data. ``where`` prefixes every error message."""
+    """Build and validate a scenario from plain data, as stated: unlike a command, this chooses no load or length.
+
+    ``where`` prefixes every error message.
+    """
     return make_scenario_of(Scenario, data, where)
 
 
 def make_scenario_of(kind: type[S], data: Mapping[str, Any], where: str = "") -> S:
     """Like ``make_scenario``, for a subclass of ``Scenario``."""
     return kind.of(kind.stored(data), where)
-
-
-def load_scenario(path: Path) -> Scenario:
-    """Load a scenario from a TOML file. A ``ConfigError`` names the file and the offending line or key."""
-    return Scenario.of(read_toml(path), f"scenario {path}")
-
-
-def scenario_toml(data: Mapping[str, Any]) -> str:
-    """Serialize ``data`` as a scenario file, adding the format version, default options and hardware profile."""
-    data = without_copied_paths(data, data)
-    varies = any("profile" in keys for keys in (data.get("vary", ()), *data.get("points", ())))
-    if data.get("kind") != "elections" and not varies:
-        data = {**data, "profile": resolved(data.get("profile", DEFAULT_PROFILE))}
-    return to_toml(versioned(with_nemesis_kinds(data), data.get("protocols", Scenario().protocols)))
-
-
-def read_toml(
-    path: Path,
-    note: Callable[[str], None] = print_note,
-    kind_of: Callable[[Mapping[str, Any]], type[Config]] = lambda _: Scenario,
-) -> dict[str, Any]:
-    """Read a scenario file and convert it to the current format. Relative paths are tried in its folder first.
-
-    ``note`` receives each remark on the file. ``kind_of`` selects the settings that the file's keys refer to.
-    """
-    if not path.exists():
-        raise ConfigError(f"scenario {path}: there is no such file")
-    try:
-        data = load_toml(path, "a scenario in TOML")
-    except ConfigError as error:
-        raise ConfigError(f"scenario {error}") from error
-    if not data:
-        note(f"scenario {path} is empty, so every setting has its default")
-    try:
-        for key in ("options", "defaults"):
-            _require_tables(data.get(key, {}), key)
-        data, notes = upgrade_scenario(kind_of(data).stored(data), path)
-        data = resolve_paths(with_saved_inputs(data, path.parent), path)
-        if "profile" in data:
-            data["profile"] = inlined(data["profile"], path.parent)
-    except ConfigError as error:
-        raise ConfigError(f"scenario {path}: {error}") from error
-    for text in notes:
-        note(text)
-    data.setdefault("name", re.sub(r"[^A-Za-z0-9._-]+", "-", path.stem))
-    return with_recorded_matrix(data, manifest_beside(path), path.parent)
-
-
-def resolve_paths(data: dict[str, Any], path: Path) -> dict[str, Any]:
-    """Resolve the files that a scenario names against the folder of ``path``."""
-    folder = path.parent
-    if isinstance(data.get("protocol"), str):
-        data["protocol"] = _spec_from_folder(folder, data["protocol"])
-        named_in(path, [data["protocol"]])
-    if isinstance(data.get("topology"), str):
-        data["topology"] = _from_folder(folder, data["topology"])
-    for key in ("protocols", "protocol", "processes"):
-        if isinstance(data.get(key), list):
-            data[key] = [_spec_from_folder(folder, spec) if isinstance(spec, str) else spec for spec in data[key]]
-            named_in(path, data[key])
-    if "workload" in data:
-        data["workload"] = _workload_from_folder(folder, data["workload"])
-    return data
-
-
-def _workload_from_folder(folder: Path, given: Any) -> Any:
-    if isinstance(given, Mapping) and "preset" in given:
-        return {**given, "preset": _workload_from_folder(folder, given["preset"])}
-    exists = isinstance(given, str) and given not in PRESETS and (folder / given).is_file()
-    return str(folder / given) if exists else given
-
-
-def _from_folder(folder: Path, text: str) -> str:
-    looks_like_path = "/" in text or "." in text
-    return str(folder / text) if looks_like_path and (folder / text).exists() else text
-
-
-def _spec_from_folder(folder: Path, entry: str) -> str:
-    label, equals, spec = entry.rpartition("=")
-    file, colon, name = spec.rpartition(":")
-    if colon and not Path(file).is_absolute() and (folder / file).exists():
-        return f"{label}{equals}{folder / file}:{name}"
-    return entry
-
-
-def _require_tables(options: Any, key: str = "options") -> None:
-    for name, table in options.items() if isinstance(options, Mapping) else [("", options)]:
-        if not isinstance(table, Mapping):
-            full_key = f"{key}.{name}" if name else key
-            raise ConfigError(f"{full_key} = {table!r}: expected a table of options, [{key}.{name or 'PROTOCOL'}]")
 
 
 def _given_levels(key: str, given: Any) -> tuple[float, ...]:
@@ -566,7 +481,7 @@ def _with_flat_options(values: dict[str, Any], fields: Collection[str]) -> dict[
     A timeout also stays in ``values`` if it is one of the scenario's ``fields``.
     """
     tables = values.get("options", {})
-    _require_tables(tables)
+    require_tables(tables)
     options = {label: flattened(label, table) for label, table in tables.items()}
 
     timeouts = {}
@@ -574,7 +489,7 @@ def _with_flat_options(values: dict[str, Any], fields: Collection[str]) -> dict[
         if key in _TIMEOUTS:
             timeouts[key] = list(value) if type(value) is tuple else value
     if timeouts:
-        values = _without(values, timeouts.keys() - set(fields))
+        values = {key: value for key, value in values.items() if key in fields or key not in timeouts}
         options["*"] = {**timeouts, **options.get("*", {})}
     return {**values, "options": options}
 
@@ -593,108 +508,3 @@ def _parse_fields(values: dict[str, Any]) -> None:
     for key in ("load_rates", "conflict_levels"):
         if key in values and values[key] != "auto":
             values[key] = _given_levels(key, values[key])
-
-
-def merged(base: Mapping[str, Any], changes: Mapping[str, Any]) -> dict[str, Any]:
-    """Apply ``changes`` (flags) to ``base`` (a file). Tables are merged key by key.
-
-    If ``changes`` sets an option for all protocols, it overrides the values that ``base`` sets for single protocols.
-    A value of the wrong type in place of a table is kept, so that ``make_scenario`` rejects it.
-    """
-    if isinstance(changes.get("workload"), str):
-        changes = {**changes, "workload": {"preset": changes["workload"]}}
-    base = _without_overridden_options(base, changes)
-    base = _without_old_table(base, changes)
-    base = _without_old_workload(base, changes)
-    base = _without_replaced_responses(base, changes)
-
-    out = {**base, **_without(changes, _NESTED)}
-    if "seeds" in changes and "seed" not in changes:
-        out.pop("seed", None)
-    elif "seed" in changes and "seeds" not in changes:
-        out.pop("seeds", None)
-
-    for key in _NESTED:
-        if changes.get(key) is not None:
-            out[key] = _merged_table(key, base.get(key) or {}, changes[key])
-    if "profile" in changes:
-        out["profile"] = inlined(overridden(base.get("profile"), changes["profile"]))
-    if out.get("table") == {}:
-        del out["table"]
-    return out
-
-
-def _without_overridden_options(base: Mapping[str, Any], changes: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Remove from ``base`` the options that ``changes`` sets for all protocols."""
-    changed_options = changes.get("options") or {}
-    _require_tables(changed_options)
-    set_for_all = changes.keys() | changed_options.get("*", {}).keys()
-    if not isinstance(base.get("options"), Mapping):
-        return base
-
-    options = {name: _without(table, set_for_all) for name, table in base["options"].items()}
-    return {**base, "options": options}
-
-
-def _without_old_table(base: Mapping[str, Any], changes: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Remove ``table`` from ``base`` if the topology changes, because it was meant for the old topology file."""
-    if "topology" not in changes or changes["topology"] == base.get("topology"):
-        return base
-    return {key: value for key, value in base.items() if key != "table"}
-
-
-def _without_old_workload(base: Mapping[str, Any], changes: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Remove from ``base`` the workload's values that do not apply to the file or preset that ``changes`` selects."""
-    old = base.get("workload")
-    new = changes.get("workload")
-    if _replaces_workload_file(old, new):
-        kept: dict[str, Any] = _without(base, ["workload"])
-        if isinstance(old, Mapping) and "equal_loads" in old:  # it applies to every file
-            kept["workload"] = {"equal_loads": old["equal_loads"]}
-        return kept
-
-    if isinstance(new, Mapping) and "preset" in new and "workload" in base:
-        return {**base, "workload": without_preset_values(base["workload"], new["preset"])}
-    return base
-
-
-def _without_replaced_responses(base: Mapping[str, Any], changes: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Remove from ``base`` the checker's swaps, if ``changes`` set the swaps."""
-    old = base.get("workload")
-    new = changes.get("workload")
-    if not isinstance(old, Mapping) or not isinstance(new, Mapping):
-        return base
-
-    return {**base, "workload": _without(old, ["checker_swaps"])} if "swaps" in new else base
-
-
-def _merged_table(key: str, old: Any, new: Any) -> Any:
-    """Merge two values of the nested setting ``key``. If either is not a table, return that one."""
-    if isinstance(old, str) and key != "table":
-        old = {"preset": old}
-
-    if not isinstance(new, Mapping):
-        return new
-    if not isinstance(old, Mapping):
-        return old
-    if key == "options":
-        return _merge_option_tables(old, new)
-    return {**old, **new}
-
-
-def _replaces_workload_file(old: Any, new: Any) -> bool:
-    """Whether the workload changes to or from a file, in which case the old overrides do not apply."""
-    before, after = (table.get("preset") if isinstance(table, Mapping) else None for table in (old, new))
-    return after not in (None, before) and (is_workload_file(before) or is_workload_file(after))
-
-
-def _without(table: Any, names: Collection[str]) -> Any:
-    return {key: value for key, value in table.items() if key not in names} if isinstance(table, Mapping) else table
-
-
-def _merge_option_tables(base_table: Mapping[str, Any], overrides: Mapping[str, Any]) -> dict[str, Any]:
-    tables: dict[str, Any] = dict(base_table)
-    for name, table in overrides.items():
-        existing = base_table.get(name, {})
-        tables[name] = {**existing, **table} if isinstance(existing, Mapping) else existing
-    return tables

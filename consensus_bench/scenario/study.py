@@ -14,8 +14,8 @@ from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.fields import Config, Setting
 from consensus_bench.scenario.flag_values import split_assignment
+from consensus_bench.scenario.given import Given, expand_shorthands
 from consensus_bench.scenario.scenario import Scenario
-from consensus_bench.scenario.setting_names import expand_shorthands
 from consensus_bench.scenario.throughput import Throughput
 
 SETTINGS: Final[dict[str, type[Config]]] = {each.command: each for each in (Scenario, Throughput, Failover, Elections)}
@@ -113,6 +113,8 @@ class StudyOptions(Config, frozen=True, kw_only=True):
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, shared.OUT] = ""
     limits: Annotated[tuple[str, ...], shared.LIMITS] = ()
+    resolved: Mapping[str, Any] = {}
+    """What a saved study made of ``data``, if that still applies."""
 
     shorthands: ClassVar[tuple[Setting, ...]] = (
         Setting("Vary a setting over a list or START:STOP:STEP, such as clients=1,10,100 or conflict=0:50:10 "
@@ -144,8 +146,12 @@ class StudyOptions(Config, frozen=True, kw_only=True):
         return data
 
     @classmethod
+    def from_given(cls, given: Given, where: str = "") -> Self:
+        return replace(cls.of(given.values, where), resolved=cls.of(given.resolved, where).data)
+
+    @classmethod
     def from_values(cls, values: dict[str, Any]) -> Self:
-        own = {key: values.pop(key) for key in cls.__struct_fields__ if key in values and key != "data"}
+        own = {key: values.pop(key) for key in cls.__struct_fields__ if key in values and key in cls.declared()}
         if values.get("kind") in ("compare", "study"):
             del values["kind"]
         kind = values.get("kind", "compare")

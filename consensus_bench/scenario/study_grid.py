@@ -22,10 +22,11 @@ from consensus_bench.scenario.failover import Failover, is_failover, resolve_fai
 from consensus_bench.scenario.fault_keys import fault_keys, varied_faults
 from consensus_bench.scenario.fields import Config
 from consensus_bench.scenario.flag_values import split_target
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.profile_tables import NUMBER_KEYS, rebased
 from consensus_bench.scenario.replica_counts import sites_for
 from consensus_bench.scenario.resolve import Setup, prepare, topology_of
-from consensus_bench.scenario.scenario import FAULT_TYPES, Scenario, merged
+from consensus_bench.scenario.scenario import FAULT_TYPES, Scenario
 from consensus_bench.scenario.site_timeouts import BY_SITE
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
 from consensus_bench.scenario.varied_shares import site_of_share, with_share

@@ -23,10 +23,10 @@ from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput import run as throughput
 from consensus_bench.inputs.notices import kept_warnings
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
-from consensus_bench.scenario.chosen import with_chosen
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.fields import as_text
-from consensus_bench.scenario.scenario import Scenario, load_scenario, scenario_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import saved_text
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
 from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.profiles import find_profile
@@ -177,8 +177,7 @@ class Question:
         return self.write(to_toml(more | self.settings))
 
     def saved(self, scenario):
-        kind = {"kind": "failover"} if scenario.command == "failover" else {}
-        return self.write(scenario_toml(kind | with_chosen(scenario)))
+        return self.write(saved_text(scenario))
 
     def call(self, *arguments, **keywords):
         return planned(partial(getattr(consensus_bench, self.command), *arguments, **keywords))
@@ -310,12 +309,12 @@ def test_only_what_a_comparison_refuses_makes_a_file_a_failover(settings, kind, 
 @pytest.mark.parametrize(("given", "is_default"), [({}, True), ({"clients": 10}, False)])
 def test_a_loaded_run_remembers_who_chose_its_load(given, is_default, tmp_path):
     question = Question("compare", ZONES, {"size": "64KB", **given}, tmp_path)
-    assert ("rate" in question.call(load_scenario(question.saved(question.by_flags))).chosen) == is_default
+    assert question.call(question.saved(question.by_flags)).has_default_load == is_default
 
 
 def study_of(file, settings):
     options = read_scenario(file).settings(StudyOptions, settings)
-    return prepare_study(options.data, limits=options.limits)
+    return prepare_study(options.data, limits=options.limits, resolved=options.resolved)
 
 
 @pytest.mark.parametrize(
@@ -329,7 +328,7 @@ def study_of(file, settings):
 def test_a_saved_study_with_a_setting_plans_the_runs_of_the_keywords(earlier, added, tmp_path):
     earlier = {"vary": {"conflict": [2]}, "protocols": ["raft"], "runs": 2, "name": "study", **earlier}
     first = study_of(None, earlier)
-    (tmp_path / "saved.toml").write_text(scenario_toml(first.identity() | {"chosen": first.chosen}))
+    (tmp_path / "saved.toml").write_text(first.saved_text())
 
     direct = study_of(None, earlier | added)
     assert direct.runs.keys() != first.runs.keys()

@@ -10,7 +10,8 @@ from consensus_bench.inputs.notices import kept_warnings
 from consensus_bench.live.scenario import prepare_live
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
-from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import scenario_toml
 from consensus_bench.scenario.throughput import Throughput
 
 REFERENCE = Path(__file__).parents[2] / "results/reference/scenario.toml"

@@ -105,7 +105,7 @@ def test_every_flag_reaches_the_scenario() -> None:
         }
     )  # fmt: skip
     unchanged = [name for name in Scenario.__struct_fields__ if getattr(found, name) == getattr(Scenario(), name)]
-    assert unchanged == ["chosen", "given"]  # neither is a setting
+    assert unchanged == ["given"]  # it is not a setting
 
 
 def test_unprefixed_option_applies_to_every_protocol_that_has_it() -> None:

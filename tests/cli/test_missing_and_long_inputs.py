@@ -15,7 +15,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.inputs.workloads.trace_file import parse_trace
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario
+from consensus_bench.scenario.scenario_file import load_scenario
 
 ONE_WAY_US = ",Dublin,fir,oak,ash\nDublin,0,6000,32000,9000\nfir,6500,0,25000,9000\noak,32000,25000,0,30000\n"
 

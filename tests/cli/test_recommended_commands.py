@@ -10,7 +10,7 @@ from blank_figures import skip_panels
 from click.testing import CliRunner
 
 from consensus_bench.api.kinds import experiment
-from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.api.scenarios import read_scenario, stored_changes
 from consensus_bench.cli import _with_examples, group
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.manual import manual_root
@@ -115,8 +115,8 @@ def test_the_manuals_examples_are_found_outside_a_clone():
 def test_the_python_api_finds_the_examples_too():
     spec = "docs/examples/tie_break.py:TieBreakRaft"
     pings = "docs/examples/pings.csv"
-    source = read_scenario(Path("docs/examples/map.toml"))
-    data = source.overridden({"protocols": [f"mine={spec}"], "topology": Path(pings), "out": pings})
+    assert read_scenario(Path("docs/examples/map.toml")).data["name"]
+    data = stored_changes({"protocols": [f"mine={spec}"], "topology": Path(pings), "out": pings})
     assert [*data["protocols"]] == [f"mine={manual_root() / spec}"]
     assert (data["topology"], data["out"]) == (str(manual_root() / pings), pings)
     assert spec_of(spec) == str(manual_root() / spec)

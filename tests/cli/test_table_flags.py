@@ -13,7 +13,8 @@ from click.testing import CliRunner
 
 from consensus_bench.cli import group
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario, make_scenario
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario
 
 TABLE = "--topology lab.csv --table-column lag --table-unit us --table-latency one-way"
 SITES = "--sites 'elm,Salem, OR,oak'"

@@ -21,7 +21,7 @@ from consensus_bench.folder.study import how_to_finish
 from consensus_bench.inputs.workloads.sources import trace_of
 from consensus_bench.migrations.tables import migrate_latencies
 from consensus_bench.report.study.folder import next_command
-from consensus_bench.scenario.scenario import load_scenario, read_toml
+from consensus_bench.scenario.scenario_file import load_scenario, read_toml
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/fixed_primary.py"
 

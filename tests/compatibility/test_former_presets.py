@@ -21,7 +21,8 @@ from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.option_defaults import default_values
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import scenario_toml
 from consensus_bench.scenario.throughput import Throughput
 
 OURS = HERE / "derived_presets.py"

@@ -14,7 +14,8 @@ from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.manifest import manifest_settings
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.saved_inputs import warn_of_changed_inputs
-from consensus_bench.scenario.scenario import load_scenario, make_scenario
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario
 from consensus_bench.scenario.toml import to_toml
 
 SAVED = Path("old/scenario.toml")

@@ -19,7 +19,8 @@ from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.profile_tables import parse_profile
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import Scenario, load_scenario, read_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import load_scenario, read_toml
 from consensus_bench.scenario.throughput import Throughput
 
 KINDS = {"compare": Scenario, "failover": Failover, "throughput": Throughput}

@@ -12,7 +12,8 @@ from consensus_bench.contract.registry import display_name, find_protocol
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.lab.manifest import single_run_scenario
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 
 SOURCE = """
 from consensus_bench.contract.registry import find_protocol

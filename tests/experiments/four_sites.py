@@ -11,8 +11,9 @@ from pathlib import Path
 
 from consensus_bench.api.planning import run_plan
 from consensus_bench.inputs.latency.loading import load_topology
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import Scenario, merged
+from consensus_bench.scenario.scenario import Scenario
 
 TABLE = str(Path(__file__).with_suffix(".csv"))
 BASE = {

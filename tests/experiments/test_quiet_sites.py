@@ -6,6 +6,7 @@ import re
 
 import pandas as pd
 import pytest
+from msgspec.structs import replace
 from operation_tables import every, joined, operations, window
 from pytest import approx
 
@@ -21,9 +22,9 @@ from consensus_bench.measure.metrics.weighted import mean_by_share
 from consensus_bench.report.common.outcomes.caveats import unmeasured_sites
 from consensus_bench.report.common.setup.conditions import share_lines
 from consensus_bench.report.notes import notes_among
-from consensus_bench.scenario.chosen import with_chosen
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import scenario_toml
 
 THREE = {"sites": "Virginia,Oregon,Dublin", "protocols": "raft"}
 TINY = {**THREE, "client_sites": "Virginia=9998,Oregon,Dublin", "rate": 300, "duration": 11}
@@ -73,12 +74,10 @@ def test_larger_shares_need_no_setting():
     ids=["none", "few", "for a limit", "new limit"],
 )
 def test_a_saved_scenario_keeps_its_loads(tmp_path, saved, limits, expected):
-    data = with_chosen(sized(**TINY))
-    for table in (data, data["chosen"]):
-        del table["least_samples"]
-        table.update({"least_samples": saved} if saved else {})
+    scenario = sized(**TINY)
+    resolved = replace(scenario, least_samples=saved).identity()
     file = tmp_path / "scenario.toml"
-    file.write_text(scenario_toml(data))
+    file.write_text(scenario_toml(scenario.given.values, resolved))
     assert quietest_per_run(read_scenario(file).settings(Scenario, {"limits": limits})) == approx(expected, rel=0.07)
 
 

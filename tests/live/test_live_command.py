@@ -36,7 +36,7 @@ from consensus_bench.report.common.pages.live_notes import busy_warning
 from consensus_bench.report.document.blocks import tables_in, texts_in
 from consensus_bench.report.live import live_sections, median_text
 from consensus_bench.scenario.profile_tables import parse_profile
-from consensus_bench.scenario.scenario import read_toml
+from consensus_bench.scenario.scenario_file import read_toml
 
 SMALL = ["--sites", "us-east-1:3", "--zone-rtt", "20", "--clients", "1", "--warmup", "0.1"]
 

@@ -17,7 +17,7 @@ from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.experiments.failover.run import run_failover
 from consensus_bench.reruns.stored_run import StoredTrials
 from consensus_bench.scenario.failover import prepare_failover
-from consensus_bench.scenario.scenario import load_scenario, scenario_toml
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 from consensus_bench.simulation.calls import Call
 
 TESTS = Path(__file__).parents[1]

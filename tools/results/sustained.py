@@ -22,7 +22,7 @@ from consensus_bench.report.load import load
 from consensus_bench.report.topics.throughput import ESTIMATED
 from consensus_bench.scenario.resolve import Setup, prepare
 from consensus_bench.scenario.run_list import run_settings, two_digits
-from consensus_bench.scenario.scenario import load_scenario
+from consensus_bench.scenario.scenario_file import load_scenario
 from consensus_bench.simulation.world import World
 from tools.results.pages import RESULTS, replace_block, table
 

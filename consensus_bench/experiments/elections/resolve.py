@@ -13,7 +13,6 @@ from consensus_bench.experiments.elections.trial import Trial
 from consensus_bench.files.shell import quoted
 from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.inputs.notices import Doubt, table_doubts, warn_once
-from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.scenario.contradictions import warn_of_contradictions
 from consensus_bench.scenario.elections import (
     DEFAULT_ONE_WAY,
@@ -23,10 +22,10 @@ from consensus_bench.scenario.elections import (
     check_range,
     one_way_bounds,
 )
-from consensus_bench.scenario.input_names import without_copied_paths
+from consensus_bench.scenario.given import Given
 from consensus_bench.scenario.memory_limit import check_cluster
+from consensus_bench.scenario.scenario_file import file_text
 from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
-from consensus_bench.scenario.toml import to_toml
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 
@@ -97,19 +96,17 @@ def prepare(e: Elections) -> Prepared:
     return Prepared(identity, trial, window, e.trials, e.seed, tuple(warnings))
 
 
-def scenario_text(prepared: Prepared) -> str:
+def scenario_text(prepared: Prepared, given: Given | None = None) -> str:
     """Return the scenario file that repeats the experiment. It omits what follows from other settings in the file."""
     data = {key: value for key, value in prepared.identity.items() if value not in (None, [])}
-    data = without_copied_paths(data, data)
     options = {name: value for name, value in data["options"].items() if value is not None}
     if options["heartbeat_ms"] == options.pop("election_timeout_ms")[0] / 2:
         del options["heartbeat_ms"]
     if "sites" in data:
         del data["servers"]
     protocols = [data.pop("protocol")]
-    return to_toml(
-        {"version": SCENARIO_VERSION, "kind": "elections", "protocols": protocols, **data, "options": {"*": options}}
-    )
+    resolved = {"kind": "elections", "protocols": protocols, **data, "options": {"*": options}}
+    return file_text({"kind": "elections", **given.values}, resolved) if given else file_text(resolved)
 
 
 def _departure(e: Elections, options: dict[str, Any]) -> str:

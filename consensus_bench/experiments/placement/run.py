@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from hashlib import sha256
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from consensus_bench.experiments.placement.proof import proven
 from consensus_bench.experiments.placement.ranking import Ranking
@@ -23,7 +23,7 @@ from consensus_bench.lab.output_folder import OutputFolder, check_folder_matches
 from consensus_bench.lab.provenance import code_state_of, sources_hash
 from consensus_bench.lab.workers import Processes
 from consensus_bench.scenario.placement import Deployment
-from consensus_bench.scenario.scenario import scenario_toml
+from consensus_bench.scenario.scenario_file import scenario_toml
 
 RAFT_PLAN: Final = "plan-raft.toml"
 """The scenario file of the best Raft deployment. It is written even if Raft is not among the compared protocols."""
@@ -70,12 +70,17 @@ def conduct_plan(
     return conduct(experiment, folder, Processes(request.given.jobs), progress).path, plan
 
 
+def _scenario_text(resolved: dict[str, Any]) -> str:
+    """The lengths suit only the plan's own load, so they are not among the given settings."""
+    return scenario_toml({key: value for key, value in resolved.items() if key not in ("warmup", "duration")}, resolved)
+
+
 def _scenarios(request: PlanRequest, ranked: Plan, best: Deployment, raft: Deployment) -> Tables:
     """Return the text of each scenario file, by its name."""
     saved = {"plan.toml": (request.requested_demand, best), RAFT_PLAN: (request.raft_demand, raft)}
     if system := request.given.system:
         saved[SYSTEM_PLANS[system]] = (request.demand, ranked.found.best[0])
     return {
-        name: scenario_toml({"name": "plan", **saved_scenario(ranked, demand, deployment, request.limits)})
+        name: _scenario_text({"name": "plan", **saved_scenario(ranked, demand, deployment, request.limits)})
         for name, (demand, deployment) in saved.items()
     }

@@ -23,10 +23,11 @@ from consensus_bench.inputs.latency.loading import named_region
 from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.store import Store
 from consensus_bench.measure.traffic import CountedRun, Flow, bytes_per_operation
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.placement import Demand, Deployment, region_of
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.scenario import make_scenario, merged
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.topology import Topology
 
 MILLION: Final = 1_000_000

@@ -17,9 +17,9 @@ from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.outcome import Finished
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.failover import DEFAULT_PRECISION, DEFAULT_TRIALS, prepare_failover
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.placement import Demand, Deployment
 from consensus_bench.scenario.resolve import Setup
-from consensus_bench.scenario.scenario import merged
 from consensus_bench.topology import Topology
 
 ELECTION_TRIALS: Final = 40

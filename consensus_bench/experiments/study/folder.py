@@ -20,7 +20,14 @@ from consensus_bench.files.input_records import relative_name
 from consensus_bench.files.output import check_output, writing
 from consensus_bench.files.shell import quoted
 from consensus_bench.folder.files import STUDY_FILES
-from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, Violation, read_manifest, write_manifest
+from consensus_bench.folder.manifest_file import (
+    DEFAULT_LOAD,
+    MANIFEST,
+    SCENARIO_FILE,
+    Violation,
+    read_manifest,
+    write_manifest,
+)
 from consensus_bench.folder.other_releases import other_release
 from consensus_bench.folder.study import RESULTS, RUN_FILES, SHARD_TABLE, how_to_finish, stored_keys, stored_result
 from consensus_bench.folder.tables import write_tables
@@ -36,10 +43,10 @@ from consensus_bench.lab.store import Store
 from consensus_bench.measure.execution import NO_ERROR
 from consensus_bench.measure.metrics.intervals import MAX_RUNS, more_seeds
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
-from consensus_bench.scenario.chosen import CHOSEN, stated_values
 from consensus_bench.scenario.ignored import for_manifest
 from consensus_bench.scenario.profile_tables import resolved
-from consensus_bench.scenario.scenario import Scenario, read_toml, scenario_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import read_given
 from consensus_bench.scenario.study import KIND, StudyOptions
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 
@@ -93,7 +100,7 @@ class StudyFolder:
             with writing(folder) as stage:
                 study.inputs.write(study.identity(), stage, folder)
                 if not keeps_scenario:
-                    write_tables(stage, {SCENARIO_FILE: scenario_toml(study.identity() | _chosen(study))})
+                    write_tables(stage, {SCENARIO_FILE: study.saved_text()})
             yield Store(folder / RUN_FILES)
 
     def finish(self, results: Executed, lab: Lab) -> None:
@@ -232,11 +239,11 @@ def _has_users_scenario(folder: Path, study: Study) -> bool:
         check_output(folder, SCENARIO_FILE)
     except ConfigError:
         with suppress(ConfigError):
-            saved = read_toml(folder / SCENARIO_FILE, lambda _text: None, lambda _data: StudyOptions)
-            written = identity_of(StudyOptions.of(stated_values(saved, {}, keeps_lengths=False)).data)
-            stated = stated_values(study.identity() | _chosen(study), {}, keeps_lengths=False)
+            saved = read_given(folder / SCENARIO_FILE, lambda _text: None, lambda _data: StudyOptions)
+            written = identity_of(StudyOptions.of(saved.values).data)
+            stated = identity_of(study.given.values)
             file_profile, study_profile = (resolved(data.get("profile", DEFAULT_PROFILE)) for data in (written, stated))
-            may_differ = {"name", "defaults", "profile", *study.for_limits.difference(written)}
+            may_differ = {"name", "defaults", "profile", *study.given.for_limits}
             if file_profile == study_profile and set(different(written, stated)) <= may_differ:
                 return True
         raise
@@ -261,16 +268,12 @@ def _manifest(study: Study, started: float, result: RunOutcome) -> dict[str, Any
         "code": study.code,
         "versions": versions(),
         "scenario": study.identity(),
-        **_chosen(study),
+        **({DEFAULT_LOAD: True} if study.has_default_load else {}),
         **({"workload_reading": study.reading} if study.reading else {}),
         **({"setup": study.setup} if study.setup else {}),
         **({"roles": study.roles} if study.roles else {}),
         **for_manifest(study.ignored),
     }
-
-
-def _chosen(study: Study) -> dict[str, Any]:
-    return {CHOSEN: study.chosen} if study.chosen else {}
 
 
 def _shares(study: Study) -> dict[str, float] | None:

@@ -9,7 +9,8 @@ from consensus_bench.measure.operations import operations_of
 from consensus_bench.scenario.bounds import bounds_of
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import main_settings
-from consensus_bench.scenario.scenario import make_scenario, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import scenario_toml
 from consensus_bench.simulation.world import World
 
 FLEXIBLE = {

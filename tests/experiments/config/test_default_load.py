@@ -10,12 +10,12 @@ import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.study.spec import prepare_study
-from consensus_bench.scenario.chosen import with_chosen
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import saved_text
 from consensus_bench.scenario.study import StudyOptions
 
 THREE = {"sites": "Virginia,Ohio,Oregon"}
@@ -34,7 +34,7 @@ def leader_of(capacity):
 
 def saved(scenario, folder, edit=lambda text: text):
     file = folder / "scenario.toml"
-    file.write_text(edit(scenario_toml(with_chosen(prepare(scenario).scenario))))
+    file.write_text(edit(saved_text(prepare(scenario).scenario)))
     return read_scenario(file)
 
 
@@ -104,14 +104,9 @@ def test_a_saved_scenario_chooses_its_rate_again(flags, rate, tmp_path):
     assert repeated.duration == settings(**flags).duration
 
 
-@pytest.mark.parametrize(
-    ("old", "new", "rate"),
-    [("size = 16", "size = 262144", 6), ("clients = 10", "clients = 3", 0), ("rate = 400.0", "rate = 50.0", 50)],
-)
-def test_so_does_an_edited_one(old, new, rate, tmp_path):
-    assert (
-        saved(settings(), tmp_path, lambda text: text.replace(old, new, 1)).settings(Scenario, {}).workload.rate == rate
-    )
+@pytest.mark.parametrize(("line", "rate"), [("size = 262144", 6), ("clients = 3", 0), ("rate = 50", 50)])
+def test_so_does_an_edited_one(line, rate, tmp_path):
+    assert saved(settings(), tmp_path, lambda text: f"{line}\n{text}").settings(Scenario, {}).workload.rate == rate
 
 
 @pytest.mark.parametrize(
@@ -133,7 +128,7 @@ def test_each_row_of_a_study_gets_the_rate_and_length_of_its_comparison():
     study = prepare_study(settings(StudyOptions, protocols="raft", vary={"size": sizes}).data)
     rows = {(run.scenario.workload.rate, run.scenario.duration) for run in study.runs.values()}
     assert rows == {(each.workload.rate, each.duration) for each in (settings(size=size) for size in sizes)}
-    assert study.chosen["rate"] == [6, 400]
+    assert study.has_default_load and sorted(rate for rate, _ in rows) == [6, 400]
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,8 @@ from consensus_bench.folder.saved_settings import differences
 from consensus_bench.lab.provenance import code_hash
 from consensus_bench.scenario.failover import Failover, prepare_failover
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import Scenario, load_scenario, make_scenario, read_toml, scenario_toml
+from consensus_bench.scenario.scenario import Scenario, make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, read_toml, scenario_toml
 from consensus_bench.scenario.throughput import Throughput, make_throughput
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.kinds import KINDS
@@ -87,7 +88,7 @@ def saved_and_read(identity, folder):
 @pytest.mark.parametrize("kind", VALUES)
 def test_the_property_test_covers_every_setting(kind):
     inherited = set() if kind is Scenario else set(VALUES[Scenario])
-    assert set(kind.__struct_fields__) - {"jobs", "out", "limits", "chosen", "given"} <= set(VALUES[kind]) | inherited
+    assert set(kind.__struct_fields__) - {"jobs", "out", "limits", "given"} <= set(VALUES[kind]) | inherited
 
 
 def case(*arguments):

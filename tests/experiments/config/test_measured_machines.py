@@ -11,10 +11,12 @@ import pytest
 
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract import ConfigError
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.profile_tables import parse_profile, profile_flags
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.scenario import Scenario, load_scenario, make_scenario, merged, scenario_toml
+from consensus_bench.scenario.scenario import Scenario, make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.world import World
 

@@ -7,10 +7,12 @@ import pytest
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.folder.manifest_file import write_manifest
 from consensus_bench.folder.saved_settings import changed_defaults, differences
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.profile_tables import profile_flags, resolved
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, read_toml, scenario_toml
 from consensus_bench.scenario.study_grid import combinations, parse_vary, setups
 from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.world import World

@@ -7,9 +7,10 @@ import pytest
 from consensus_bench.contract.control import Snapshot
 from consensus_bench.measure.operations import operations_of
 from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.scenario import Scenario, make_scenario, merged
+from consensus_bench.scenario.scenario import Scenario, make_scenario
 from consensus_bench.simulation.operations import KINDS
 from consensus_bench.simulation.world import World
 

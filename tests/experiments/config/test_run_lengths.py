@@ -3,6 +3,7 @@
 Here a round takes 5 ms: 3 ms between zones, and two fsyncs of 1 ms."""
 
 import shlex
+import tomllib
 
 import pytest
 from four_sites import setup_with
@@ -10,17 +11,17 @@ from pytest import approx
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
-from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.live.scenario import prepare_live
-from consensus_bench.scenario.chosen import with_chosen
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan, rate_of
-from consensus_bench.scenario.scenario import Scenario, scenario_toml
+from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.scenario_file import saved_text, scenario_toml
 from consensus_bench.scenario.study import StudyOptions
+from consensus_bench.scenario.toml import to_toml
 
 DISK = {"base": "zero", "fsync_ms": 1}
 ZONES = {"sites": ["Virginia:3"], "zone_rtt": 3, "profile": DISK, "clients": 10}
@@ -152,7 +153,7 @@ def test_only_the_steady_parts_of_a_trial_are_shortened(changes, expected):
 
 def saved(scenario, folder, **edits):
     file = folder / "saved.toml"
-    file.write_text(scenario_toml(with_chosen(scenario) | edits))
+    file.write_text(to_toml(tomllib.loads(saved_text(scenario)) | edits))
     return read_scenario(file)
 
 
@@ -164,7 +165,7 @@ def saved(scenario, folder, **edits):
 def test_a_saved_scenario_with_a_flag_runs_like_the_command_with_it(kind, original, flag, tmp_path):
     repeated = saved(settings(kind, **original), tmp_path).settings(kind, flag)
     direct = settings(kind, **original | flag)
-    assert with_chosen(repeated) == with_chosen(direct)
+    assert repeated == direct
 
 
 def test_a_length_that_the_user_wrote_is_not_chosen_again(tmp_path):
@@ -187,13 +188,6 @@ def test_an_edit_has_one_meaning_with_and_without_a_flag(flag, tmp_path):
     assert source.settings(Failover, flag).faults[0].time_ns("at") == 4e9
 
 
-@pytest.mark.parametrize("flag", [{}, {"runs": 2}])
-@pytest.mark.parametrize("chosen", [3, {"durration": 1}, {"zone_rtt_ms": 3}])
-def test_only_lengths_and_client_sites_can_be_chosen(chosen, flag, tmp_path):
-    with pytest.raises(ConfigError, match=": chosen"):
-        saved(settings(), tmp_path, chosen=chosen).settings(Scenario, flag)
-
-
 @pytest.fixture
 def planned(tmp_path):
     file = tmp_path / "plan.toml"
@@ -201,11 +195,10 @@ def planned(tmp_path):
     return read_scenario(file)
 
 
-def test_a_plans_lengths_hold_unless_the_load_or_the_faults_change(planned, tmp_path):
-    for flag in ({"runs": 1, "no_sweeps": True}, {"profile": DISK}, {"conflict": 10}):
-        assert planned.settings(Scenario, flag).duration == 600
-    assert planned.settings(StudyOptions, {"vary": {"size": [8, 16]}}).data["duration"] == 600
+def test_a_plans_lengths_hold_only_for_its_own_runs(planned, tmp_path):
+    assert planned.settings(Scenario, {"runs": 1, "no_sweeps": True}).duration == 600
     assert saved(planned.settings(Scenario, {}), tmp_path).settings(Scenario, {"runs": 1}).duration == 600
+    assert planned.settings(Scenario, {"conflict": 10}).duration == 75  # 1,100 operations of 3 runs at 5 ops/s
 
     for flag in ({"rate": 5000}, {"clients": 10}):
         assert planned.settings(Scenario, flag).duration == 16
@@ -220,7 +213,7 @@ def test_varied_clients_replace_a_plans_rate(name, planned):
 
 
 def test_a_live_run_of_a_plan_has_its_own_length_and_may_have_clients(planned):
-    scenario = prepare_live(planned.data, {"workload": {"clients": 2}}).simulated.scenario
+    scenario = prepare_live(planned.data, {"workload": {"clients": 2}}, resolved=planned.resolved).simulated.scenario
     assert (scenario.duration, scenario.workload.rate, scenario.workload.clients) == (16, 0, 2)
 
 
@@ -229,7 +222,7 @@ def test_a_run_saves_which_lengths_it_chose(tmp_path):
     run_experiment("compare", None, ZONES | brief)
     source = read_scenario(tmp_path / "scenario.toml")
     assert source.settings(Scenario, {"faults": ["crash:leader@12"]}).duration == 20
-    assert source.settings(StudyOptions, {}).data.keys().isdisjoint({"duration", "chosen"})
+    assert source.settings(StudyOptions, {}).data.keys().isdisjoint({"duration", "resolved"})
 
 
 @pytest.mark.parametrize(

@@ -10,9 +10,11 @@ from consensus_bench.contract.registry import find_protocol
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.scenario import memory_limit as size
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.option_defaults import default_values
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, read_toml, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, read_toml, scenario_toml
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 

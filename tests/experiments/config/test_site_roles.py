@@ -13,7 +13,8 @@ from consensus_bench.scenario.command_line import command_line, replay_command
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 
 TWO_CENTRES = {"sites": "Virginia:2,Ohio:2,Oregon", "witnesses": "Oregon"}
 FIVE = "Virginia,Ohio,Oregon,Frankfurt,Tokyo"

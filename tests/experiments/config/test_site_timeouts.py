@@ -15,8 +15,10 @@ from consensus_bench.report.failover.summary import fault_topic
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.flag_values import option_tables
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 
 SITES = ["us-east-1a", "us-east-1b", "us-west-2"]
 USUAL, LONG = (1000, 2000), (2500, 5000)

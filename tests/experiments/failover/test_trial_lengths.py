@@ -16,7 +16,8 @@ from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover, resolve_failover
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import Scenario, make_scenario, read_toml
+from consensus_bench.scenario.scenario import Scenario, make_scenario
+from consensus_bench.scenario.scenario_file import read_toml
 from consensus_bench.scenario.study import StudyOptions
 from consensus_bench.scenario.toml import to_toml
 

@@ -17,7 +17,7 @@ from consensus_bench.experiments.throughput.search import Capacity
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.probes import Probe
-from consensus_bench.scenario.option_defaults import versioned
+from consensus_bench.scenario.option_defaults import defaults_to_record
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import Scenario
@@ -117,7 +117,11 @@ def test_a_preset_has_one_ranked_variant_and_fills_the_other_columns() -> None:
 def test_etcd_is_searched_with_batching_unless_the_user_or_an_earlier_file_says_otherwise() -> None:
     etcd = {"protocols": ["raft-etcd"]}
     earlier = etcd | {"version": 7, "defaults": {"raft-etcd": {"batch_size": 1}}}
-    assert planned(**etcd).batch_size == planned(**versioned(etcd, ["raft-etcd"])).batch_size == 100
+    assert (
+        planned(**etcd).batch_size
+        == planned(**etcd, defaults=defaults_to_record(etcd, ["raft-etcd"])).batch_size
+        == 100
+    )
     assert planned(**etcd, options={"*": {"batch_size": 1}}).batch_size == planned(**earlier).batch_size == 1
     assert planned(**earlier, options={"*": {"batch_size": 8}}).batch_size == 8
 

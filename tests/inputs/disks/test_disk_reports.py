@@ -11,10 +11,12 @@ from hypothesis import strategies as st
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.measured_disks import parse_percentiles, read_measurement
 from consensus_bench.scenario.profile_tables import profile_flags
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 
 ETCD = "etcd_disk_wal_fsync_duration_seconds"
 BOUNDS_MS = (1, 2, 4, 8, 16, 32)

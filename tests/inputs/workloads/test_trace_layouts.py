@@ -16,7 +16,8 @@ from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import make_failover
 from consensus_bench.scenario.flag_values import option_tables
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 from consensus_bench.simulation.operations import KINDS
 
 UNIX = 1_750_000_000

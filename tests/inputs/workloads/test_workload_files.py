@@ -14,8 +14,10 @@ from consensus_bench.inputs.workloads.sources import parse_workload, trace_of
 from consensus_bench.inputs.workloads.trace_file import parse_trace
 from consensus_bench.inputs.workloads.ycsb import parse_ycsb
 from consensus_bench.scenario.command_line import command_line
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario, make_scenario, merged, scenario_toml
+from consensus_bench.scenario.scenario import make_scenario
+from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 from consensus_bench.simulation.operations import KINDS
 from consensus_bench.simulation.workload import operations, preset
 

@@ -18,7 +18,7 @@ from consensus_bench.protocols.raft.core import Appended, AppendEntries
 from consensus_bench.protocols.raft.etcd import RaftEtcd
 from consensus_bench.report.failover.etcd_differences import etcd_caveats
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.scenario import load_scenario
+from consensus_bench.scenario.scenario_file import load_scenario
 
 LIKE_ETCD = {"periodic_quorum_check": True, "transfer_on_step_down": False, "tick_timeouts": True}
 both_protocols = pytest.mark.parametrize(("protocol", "options"), [(RaftEtcd, {}), (MultiPaxos, LIKE_ETCD)])
