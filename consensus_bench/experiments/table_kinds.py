@@ -6,12 +6,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
 from consensus_bench.folder.latency_tables import check_tables, read_csv
 from consensus_bench.folder.manifest_file import SCENARIO_FILE
 from consensus_bench.folder.tables import Csv, Results
 from consensus_bench.lab.job import Job, run_scenario
 from consensus_bench.lab.lab import Lab, Notify
-from consensus_bench.lab.manifest import manifest_of
+from consensus_bench.lab.manifest import manifest_of, single_run_scenario
 from consensus_bench.measure.limits import Measurements
 from consensus_bench.measure.metrics.definition import Metric
 from consensus_bench.measure.outcome import Finished
@@ -52,6 +54,14 @@ class TableKind(NamedTuple):
     def command(self, scenario: Scenario) -> str:
         """Return the command line that repeats ``scenario``."""
         return command_line(scenario, self.settings.command, self.settings())
+
+    def singles(self, setup: Setup) -> list[Setup]:
+        """Divide ``setup`` into one for each seed and protocol, for a study."""
+        return [
+            replace(setup, scenario=single_run_scenario(setup, entry.label, seed), entries=(entry,))
+            for seed in setup.scenario.seeds
+            for entry in setup.entries
+        ]
 
     def _results(self, setup: Setup, lab: Lab) -> Results:
         rows, finished = self.experiment(setup, lab)

@@ -17,22 +17,19 @@ from consensus_bench.folder.comparison import BY_SITE
 from consensus_bench.folder.elections import MEASUREMENTS as ELECTIONS
 from consensus_bench.folder.elections import TIMES
 from consensus_bench.folder.failover import MEASUREMENTS as FAILOVER
-from consensus_bench.folder.latency_tables import (
-    reading_table,
-)
+from consensus_bench.folder.latency_tables import SUMMARY, reading_table
 from consensus_bench.folder.manifest_file import Violation, read_manifest
 from consensus_bench.folder.other_releases import how_to_continue, other_release
 from consensus_bench.folder.stored_runs import read_run
 from consensus_bench.folder.throughput import MEASUREMENTS as THROUGHPUT
 from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.folder.unplanned_study import former_points
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.measure.limits import Measurements, metrics_of
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, variants
 from consensus_bench.migrations.studies import former_columns
 from consensus_bench.migrations.tables import migrate_latencies, migrate_study_results
-from consensus_bench.scenario.study_grid import (
-    format_point,
-)
+from consensus_bench.scenario.study_grid import format_point
 
 if TYPE_CHECKING:
     from pandas import DataFrame
@@ -190,16 +187,15 @@ def how_to_finish(folder: Path) -> str:
 
 def _untabulated(folder: Path) -> DataFrame | None:
     """Read the finished runs of a study that is in progress or was killed. Returns None if there are none."""
-    from consensus_bench.experiments.study.former_keys import replanned
-
+    manifest = read_manifest(folder) or {}
     finished = stored_keys(folder)
     if not finished:
         return None
     if (folder / PLAN_FILE).exists():
         plan = msgspec.msgpack.decode((folder / PLAN_FILE).read_bytes(), type=RunPlan)
-    elif study := replanned(read_manifest(folder) or {}):
+    elif points := former_points(manifest):
         width = next((len(row) for key in finished for row in _rows_of(folder, key)), 0)
-        plan = RunPlan(former_columns(study.columns, width), study.points)
+        plan = RunPlan(former_columns(manifest["scenario"].get("kind", ""), SUMMARY, width), points)
     else:
         return None
     rows = list(result_rows(plan, folder, finished))

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -21,7 +22,7 @@ from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.outcome import Finished, passed
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.catalogue import about, fault_meanings
-from consensus_bench.scenario.command_line import replay_command
+from consensus_bench.scenario.command_line import command_line, replay_command
 from consensus_bench.scenario.ignored import for_manifest, ignored_settings, warn_of_tiny_timeouts
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.roles import combined, why_missing
@@ -65,7 +66,7 @@ def manifest_of(
     """Return the settings, violations and undecided checks. ``command`` formats a scenario as a command line."""
     manifest: dict[str, Any] = {
         "command": command(setup.scenario),
-        **failed_checks(setup, finished, command),
+        **failed_checks(finished, partial(replay, setup, command=command)),
         "leaders": _leaders(setup, finished),
     }
     if setup.scenario.has_default_load:
@@ -80,16 +81,17 @@ def manifest_of(
     return manifest
 
 
-def failed_checks(setup: Setup, finished: Finished, command: Callable[[Scenario], str]) -> dict[str, list[Any]]:
-    """Return the entries "violations" and "undecided"."""
+def failed_checks(finished: Finished, repeating: Callable[[Run], str]) -> dict[str, list[Any]]:
+    """Return the entries "violations" and "undecided". ``repeating`` gives the command that repeats a run."""
     violations = []
     undecided = []
     for run, outcome in finished:
-        purpose = run.purpose if run.level is None else f"{run.purpose} {run.level:g}"
+        purpose = run.fault or (run.purpose if run.level is None else f"{run.purpose} {run.level:g}")
         for check in outcome.checks:
             if check.verdict == "violated":
-                replay = _replay(setup, run, command)
-                violations.append(Violation(run.protocol, run.seed, purpose, check.property, check.detail, replay))
+                violations.append(
+                    Violation(run.protocol, run.seed, purpose, check.property, check.detail, repeating(run))
+                )
             elif check.verdict == "not decided":
                 undecided.append(f"{run.protocol}, seed {run.seed}, {purpose}: {check.property}: {check.detail}")
     return {"violations": violations, "undecided": undecided}
@@ -105,7 +107,8 @@ def single_run_scenario(setup: Setup, label: str, seed: int) -> Scenario:
     )
 
 
-def _replay(setup: Setup, run: Run, command: Callable[[Scenario], str]) -> str:
+def replay(setup: Setup, run: Run, command: Callable[[Scenario], str] = command_line) -> str:
+    """Return the command that repeats ``run``."""
     scenario = single_run_scenario(setup, run.protocol, run.seed)
     if run.purpose in ("capacity", "crash"):  # no flags select just one of these runs
         return command(scenario)

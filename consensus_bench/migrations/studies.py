@@ -18,8 +18,14 @@ class RunNames(NamedTuple):
     default_costs: Mapping[str, float]
     """The costs of the default profile that differ from today's."""
     default_source: str
-    trial_parts: int
-    """How many parts of a failover trial were hashed. A single one stood alone."""
+    has_named_trials: bool
+    """Whether a trial's hash covered the name of its fault."""
+    spreads_over_timeout: bool
+    """Whether trials spread their fault over an election timeout, and not only over a heartbeat."""
+
+    def fault_spread_ms(self, heartbeat_ms: float, timeout_ms: float, left_ms: float) -> float:
+        """Return the interval over which trials spread a fault that is due ``left_ms`` before their end."""
+        return max(heartbeat_ms, min(timeout_ms, left_ms / 2)) if self.spreads_over_timeout else heartbeat_ms
 
     def scenario(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
         """Return the scenario of a study's migrated ``manifest`` as it was hashed, with only the given options."""
@@ -64,7 +70,8 @@ RUN_NAMES: Final = {
         "CPU per message and NIC: the Paxi authors' model of an m5.large (acharapko/ppm, sim_graph_local.py); CPU per "
         "dependency: fitted to EPaxos' lead in 'Scalable but Wasteful' (HotStorage 2021); fsync: an SSD in the etcd "
         "v3.5 documentation; CPU per byte and per conflict, and disk bandwidth: assumed",
-        trial_parts=1,
+        has_named_trials=False,
+        spreads_over_timeout=False,
     ),
     "0.3.0": RunNames(
         "ed59e57505e74a0a5bf6f96e71ee83da743253a8d2751b0466c14e3d2b9188d5",
@@ -74,7 +81,8 @@ RUN_NAMES: Final = {
         "command: fitted to the write throughput at the leader in etcd's documentation; CPU per dependency: fitted to "
         "EPaxos' lead in 'Scalable but Wasteful' (HotStorage 2021); fsync: an SSD in the etcd v3.5 documentation; TCP "
         "window: Linux's default; CPU per byte and per conflict, and disk bandwidth: assumed",
-        trial_parts=2,
+        has_named_trials=True,
+        spreads_over_timeout=True,
     ),
 }
 """By the version in the study's manifest."""
@@ -83,8 +91,21 @@ _FAILOVER_COLUMNS: Final = (
     "protocol", "seed", "fault", "site", "detect_ms", "elect_ms", "unavailable_ms", "recovered_ms", "failed",
     "given_up", "retried", "duplicates", "recovered90_ms",
 )  # fmt: skip
+_SEARCH_COLUMNS: Final = (
+    "protocol", "seed", "max_throughput_ops", "bottleneck", "bottleneck_resource", "bottleneck_site", "cpu_us_per_op",
+    "busiest_cpu_us_per_op", "saturation_ops",
+)  # fmt: skip
+PILOT_RATE: Final = 400.0
+"""The load of the first run of a search."""
 
 
-def former_columns(columns: Sequence[str], width: int) -> tuple[str, ...]:
-    """Name the ``width`` cells of a stored row. Today's ``columns`` begin with them, except in a failover study."""
-    return _FAILOVER_COLUMNS if "detect_ms" in columns else tuple(columns[:width])
+def pilot_lengths(warmup_s: float, duration_s: float, round_s: float, operations: float) -> tuple[float, float]:
+    """Return the warm-up and the duration of that run, for a latency target that needs so many ``operations``."""
+    measured_s = max(duration_s - warmup_s, max(1500, operations) / PILOT_RATE)
+    warmup_s = max(warmup_s, 5.0 * round_s)
+    return warmup_s, warmup_s + measured_s
+
+
+def former_columns(kind: str, summary: Sequence[str], width: int) -> tuple[str, ...]:
+    """Name the ``width`` cells of a stored row. Those of a comparison are the first ones of today's ``summary``."""
+    return tuple({"failover": _FAILOVER_COLUMNS, "throughput": _SEARCH_COLUMNS}.get(kind, summary)[:width])

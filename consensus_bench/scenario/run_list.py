@@ -54,32 +54,9 @@ def two_digits(value: float) -> float:
 
 
 def plan(setup: Setup, seeds: Sequence[int] = ()) -> list[Run]:
-    """List the main runs, then the sweeps. An interruption is then least likely to lose the main results.
-
-    ``seeds`` overrides the scenario's seeds for the main runs.
-    """
-    s = setup.scenario
-    runs = [plan_run(setup, "main", entry, seed, None) for seed in seeds or s.seeds for entry in setup.entries]
-    sweeps: tuple[tuple[Purpose, list[float]], ...] = (
-        ("load", load_levels(setup)),
-        ("conflict", conflict_levels(setup)),
-    )
-    return runs + [
-        _sweep_run(setup, purpose, entry, seed, level)
-        for purpose, levels in sweeps
-        for level in levels
-        for seed in s.seeds[: s.sweep_seeds]
-        for entry in setup.entries
-    ]
-
-
-def _sweep_run(setup: Setup, purpose: Purpose, entry: ProtocolEntry, seed: int, level: float) -> Run:
-    """Plan one level. For a protocol that ignores keys, the automatic conflict levels share the highest one's run."""
-    scenario = setup.scenario
-    is_automatic = purpose == "conflict" and scenario.conflict_levels == "auto"
-    if not (is_automatic and entry.spec in IGNORE_KEYS and not setup.workload.reads):
-        return plan_run(setup, purpose, entry, seed, level)
-    return msgspec.structs.replace(plan_run(setup, purpose, entry, seed, max(AUTO_CONFLICTS)), level=level)
+    """Plan the main run of each seed and protocol. ``seeds`` overrides the scenario's."""
+    seeds = seeds or setup.scenario.seeds
+    return [plan_run(setup, "main", entry, seed, None) for seed in seeds for entry in setup.entries]
 
 
 def expected_operations(setup: Setup, workload: Workload, duration_s: float) -> float:
@@ -94,9 +71,9 @@ def rate_of(settings: Settings) -> float:
     return expected_rate(settings.geography, settings.profile, settings.workload, reads)
 
 
-def size_note(setup: Setup) -> str:
-    """A note on the memory that the largest run needs, or an empty string if every run is small."""
-    count = max(expected_operations(setup, run.settings.workload, run.settings.duration_s) for run in plan(setup))
+def size_note(setup: Setup, runs: Sequence[Run]) -> str:
+    """A note on the memory that the largest of ``runs`` needs, or an empty string if all are small."""
+    count = max(expected_operations(setup, run.settings.workload, run.settings.duration_s) for run in runs)
     if count < LARGE_RUN:
         return ""
     gigabytes = count * OPERATION_BYTES / 1e9

@@ -15,7 +15,7 @@ from consensus_bench.checking.soak.tables import RUNS_CSV
 from consensus_bench.cli import COMMANDS
 from consensus_bench.experiments.comparison import crash_tables, crash_trials, scorecard, workloads
 from consensus_bench.experiments.failover import tables as failover
-from consensus_bench.experiments.study.parts import ELECTION_COLUMNS, SEARCH_COLUMNS
+from consensus_bench.experiments.study.parts import columns as study_columns
 from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.folder import latency_tables as compare
 from consensus_bench.live.deviation import COLUMNS as DEVIATION
@@ -74,13 +74,13 @@ SCHEMAS = {
     ("compare", "crash_trials.csv"): crash_trials.CrashTrial.__struct_fields__,
     ("compare", "crash.csv"): crash_tables.CRASH,
     ("compare", "crash_timeline.csv"): crash_tables.CRASH_TIMELINE,
-    ("throughput", "capacity.csv"): (*throughput.CAPACITY, *SEARCH_COLUMNS),
+    ("throughput", "capacity.csv"): throughput.CAPACITY,
     ("throughput", "probes.csv"): throughput.PROBES,
     ("throughput", "lag.csv"): throughput.LAG,
     ("failover", "failover.csv"): failover.FAILOVER,
     ("failover", "outages.csv"): failover.OUTAGES,
     ("failover", "summary.csv"): failover.SUMMARY,
-    ("study", "results/"): ELECTION_COLUMNS,
+    ("study", "results/"): study_columns("elections"),
     ("live", "deviation.csv"): DEVIATION,
     ("soak", "runs.csv"): RUNS_CSV,
 }

@@ -18,7 +18,9 @@ from consensus_bench.experiments.study import folder as study_folder
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.other_releases import this_release
 from consensus_bench.folder.study import how_to_finish
+from consensus_bench.folder.unplanned_study import former_points
 from consensus_bench.inputs.workloads.sources import trace_of
+from consensus_bench.migrations.manifests import migrate_manifest
 from consensus_bench.migrations.tables import migrate_latencies
 from consensus_bench.report.study.folder import next_command
 from consensus_bench.scenario.scenario_file import load_scenario, read_toml
@@ -79,6 +81,20 @@ def test_the_finished_runs_of_a_killed_study_are_read(release):
     assert len(found) == len(table) * 5 // 6
     pd.testing.assert_frame_equal(found, table.merge(found, how="right"))
     assert len(table.merge(found)) == len(found)
+
+
+@pytest.mark.parametrize(
+    ("kind", "vary", "keys"),
+    [
+        ("failover", {"clients": [1, 2]}, {"839cf3191d0ae64c8dea2534", "d25ea791d3bbc47208b343ad"}),
+        ("throughput", {"size": [65536, 131072]}, {"41349a60cc680b95134cd46c", "dee4de6bdc687ccb067eec2b"}),
+    ],
+)
+def test_trials_and_searches_are_found_under_the_names_that_0_3_0_gave_them(kind, vary, keys):
+    scenario = {"kind": kind, "route": "nearest", "sites": ["Virginia", "Ohio", "Oregon"], "protocols": ["raft"]}
+    stored = {"format": 1, "kind": "study", "code": {"version": "0.3.0"}}
+    points = former_points(migrate_manifest(stored | {"scenario": scenario | {"seeds": 1, "vary": vary}}))
+    assert {key for _, [key] in points} == keys
 
 
 def test_the_next_command_for_a_killed_study_is_that_of_the_warning():

@@ -12,8 +12,8 @@ from blank_figures import skip_rendering
 from released import RELEASES, files, invoke, unpack
 
 import consensus_bench
-from consensus_bench.experiments.study.former_keys import replanned
 from consensus_bench.folder.manifest_file import read_manifest
+from consensus_bench.folder.unplanned_study import former_points
 from consensus_bench.migrations.manifests import migrate_manifest
 from consensus_bench.report.player.stored import DEFERRED_FILE
 
@@ -153,7 +153,7 @@ def test_a_deferred_report_repeats_nothing_of_another_release(tmp_path, monkeypa
 def test_planning_an_interrupted_study_again_imports_nothing(named, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("theirs.py").write_text("open('imported', 'w')")
-    assert replanned({"code": {"version": "0.3.0"}, "scenario": {"vary": {"clients": [1]}} | named}) is None
+    assert former_points({"code": {"version": "0.3.0"}, "scenario": {"vary": {"clients": [1]}} | named}) == []
     assert not Path("imported").exists()
 
 

@@ -5,6 +5,7 @@ import pytest
 
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.elections import resolve as elections
+from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import main_settings, plan
@@ -76,7 +77,7 @@ def test_the_scenario_changes_every_setting_of_a_run():
 @pytest.mark.parametrize("purpose", ["load", "conflict"])
 def test_a_sweep_keeps_the_scenario(purpose):
     setup = setup_of(load_rates="10,20", sweep_warmup=0.5)
-    assert differences(setup, [run for run in plan(setup) if run.purpose == purpose]) == CHANGED[purpose]
+    assert differences(setup, [run for run in with_sweeps(setup) if run.purpose == purpose]) == CHANGED[purpose]
 
 
 @pytest.mark.parametrize(("clients", "count"), [("Virginia=3,Sydney", 4), (None, 4)])

@@ -13,8 +13,8 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import pinned
-from consensus_bench.experiments.study.parts import Part, latency_parts
-from consensus_bench.experiments.study.spec import Study, identity_of, more_for_precision, violation
+from consensus_bench.experiments.study.parts import Part
+from consensus_bench.experiments.study.spec import Study, identity_of, more_for_precision, violation, with_seeds
 from consensus_bench.experiments.study.store import write_results
 from consensus_bench.files.input_records import relative_name
 from consensus_bench.files.output import check_output, writing
@@ -201,7 +201,7 @@ def _of_further_seeds(study: Study, folder: Path) -> set[str]:
     """Return the keys of all runs that the precision may add, if an unreadable run hides which of them it did."""
     if not study.setups or all(stored_result(folder, key) for key in stored_keys(folder) & study.runs.keys()):
         return set()
-    possible = (latency_parts(setup, more_seeds(setup.scenario.seeds, MAX_RUNS)) for setup in study.setups)
+    possible = (with_seeds(setup, more_seeds(setup.scenario.seeds, MAX_RUNS)) for setup in study.setups)
     return {part.key for parts in possible for part in parts}
 
 

@@ -1,78 +1,95 @@
-"""The parts into which a study divides each kind of experiment, and the rows of the results table that each gives.
+"""Divides an experiment of any kind into the parts that a study executes and stores.
 
-A part has one protocol and seed. It is stored as its rows, because the operations of a large study would fill a disk.
+A part is a task of the kind's own command, with one protocol and seed: a run, a trial or a search. The kind's function
+turns it into rows. Only these are stored, because the operations of a large study would fill a disk.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 import msgspec
+from msgspec.structs import replace
 
-from consensus_bench.contract.options import option_value
-from consensus_bench.contract.registry import find_protocol, make_options, user_digest
-from consensus_bench.experiments.comparison.scorecard import has_unanswered, leader_changes
+from consensus_bench.contract.registry import user_digest
+from consensus_bench.experiments.comparison import study_rows as comparison
+from consensus_bench.experiments.elections import run as elections
 from consensus_bench.experiments.elections.resolve import Prepared
-from consensus_bench.experiments.elections.run import elect_ns
-from consensus_bench.experiments.failover.run import reported_checks, trial_command
-from consensus_bench.experiments.failover.tables import rows_of_trial
+from consensus_bench.experiments.failover import study_rows as failover
+from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.trial import timed_trials
-from consensus_bench.experiments.study.fault_latencies import latencies_by_site
-from consensus_bench.experiments.study.lower_bound import below_bound_cell
-from consensus_bench.experiments.study.run_columns import RUN_COLUMNS, cells_by_site, outage_ms
 from consensus_bench.experiments.table_kinds import TABLE_KINDS, TableKind
+from consensus_bench.experiments.throughput import run as throughput
 from consensus_bench.experiments.throughput.estimate import PILOT_RATE
-from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
-from consensus_bench.experiments.throughput.run import searches
-from consensus_bench.experiments.throughput.tables import Maximum, all_up_to_date, capacity_range, cause, maximum
-from consensus_bench.folder import elections as election_tables
-from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
-from consensus_bench.folder.failover import FAILOVER
-from consensus_bench.folder.latency_tables import ALL, PER_COMMIT, SUMMARY, costs_per_commit, rows_of_run
-from consensus_bench.folder.study import FAULT_LATENCIES, TOLERATED_COLUMN, Values
-from consensus_bench.folder.throughput import CAUSE
-from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.inputs.notices import warn_once
+from consensus_bench.folder.latency_tables import Row
+from consensus_bench.folder.study import Values
 from consensus_bench.lab.lab import Lab
-from consensus_bench.lab.manifest import manifest_settings, single_run_scenario
-from consensus_bench.lab.pool import cancelled
+from consensus_bench.lab.manifest import replay
 from consensus_bench.lab.provenance import package_hash, process_source_digest
-from consensus_bench.lab.store import Store
 from consensus_bench.lab.user_protocols import values_digest
-from consensus_bench.measure.execution import NO_ERROR
-from consensus_bench.measure.metrics.election_spread import SPREAD_COLUMN, election_spread_ms
-from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
-from consensus_bench.measure.metrics.treatment import injected_faults
+from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run, digest
-from consensus_bench.scenario import elections, failover, throughput
-from consensus_bench.scenario.bounds import WriteQuorum, write_quorum
-from consensus_bench.scenario.command_line import replay_command
-from consensus_bench.scenario.ignored import warn_of_tiny_timeouts
+from consensus_bench.scenario.elections import Elections, command_line
 from consensus_bench.scenario.input_names import Input
 from consensus_bench.scenario.resolve import Setup
-from consensus_bench.scenario.run_list import plan, plan_run
+from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.world_state import Settings
-from consensus_bench.verification import Check
 
-Rows: TypeAlias = list[tuple[Any, ...]]
 ELECTIONS: Final = "elections"
-ELECTION_COLUMNS: Final = ("protocol", "seed", "elections", "without_leader", *election_tables.TIMES)
-SEARCH_COLUMNS: Final = ("protocol", "seed", *Maximum._fields)
-_EVIDENCE_COLUMNS: Final = (
-    "low_ops", "high_ops", "all_up_to_date", "local_reads", "hot_write_share", "quorum_round_ms",
-)  # fmt: skip
 SAMPLE_OPERATIONS: Final = 1000
 """The approximate number of operations simulated to estimate a run's speed."""
 ELECTION: Final = 12
 """The cost of one election, in simulated operations."""
 
+_Task: TypeAlias = Run | Search | Setup | Prepared
+_Rows: TypeAlias = tuple[Iterable[Row], Iterable[tuple[object, Outcome]]]
+"""The rows, and the simulations whose checks count."""
+
+
+class _Kind(NamedTuple):
+    """What a study needs of a kind of experiment. Each function gets a combination's ``Setup`` first."""
+
+    columns: tuple[str, ...]
+    tasks: Callable[[Setup], Sequence[_Task]]
+    rows: Callable[[Any, Any, Lab], _Rows]
+    command: Callable[[Any, Any], str]
+    """Returns the command that repeats a task."""
+
+
+_KINDS: Final = {
+    "compare": _Kind(comparison.COLUMNS, plan, comparison.latency_rows, replay),
+    "failover": _Kind(failover.COLUMNS, timed_trials, failover.trial_rows, trial_command),
+    "throughput": _Kind(
+        throughput.STUDY_COLUMNS, throughput.searches, throughput.search_rows, throughput.search_command
+    ),
+}
+
+
+def _kind(name: str) -> _Kind:
+    if table := TABLE_KINDS.get(name):
+        return _Kind(table.columns, table.singles, partial(_table_rows, table), partial(_table_command, table))
+    return _KINDS[name or "compare"]
+
+
+def _table_rows(kind: TableKind, _setup: Setup, single: Setup, lab: Lab) -> _Rows:
+    return kind.experiment(single, lab)
+
+
+def _table_command(kind: TableKind, _setup: Setup, single: Setup) -> str:
+    return kind.command(single.scenario)
+
+
+def columns(kind: str) -> tuple[str, ...]:
+    """Return the result columns for a kind of study."""
+    return elections.STUDY_COLUMNS if kind == ELECTIONS else _kind(kind).columns
+
 
 class Part(msgspec.Struct, frozen=True, kw_only=True):
-    """A part of one combination of settings, which any process can execute. Users know it as a run.
+    """A task of one combination of settings, which any process can execute. Users know it as a run.
 
     Combinations share a part if they differ only in settings that do not apply to its protocol.
     """
@@ -83,12 +100,10 @@ class Part(msgspec.Struct, frozen=True, kw_only=True):
     seed: int
     weight: float
     """The estimated cost in simulated operations or, after ``estimate_costs``, in seconds."""
-    subject: Run | Search | Prepared | Setup
-    scenario: Scenario | elections.Elections
-    rows: Callable[[Store], tuple[Rows, Sequence[Check]]]
-    """Simulates the subject, and returns its rows and checks."""
+    subject: _Task
+    setup: Setup | Elections
+    rows: Callable[[Lab], _Rows]
     command: Callable[[], str]
-    """Returns the command that reproduces it."""
     specs: tuple[str, ...]
     """Its protocol and processes."""
     where: str = ""
@@ -97,9 +112,86 @@ class Part(msgspec.Struct, frozen=True, kw_only=True):
     """Those of the user's code. They are not in the key, because they may include a shard's number."""
 
     @property
+    def scenario(self) -> Scenario | Elections:
+        """The settings of the first combination that needs it."""
+        return self.setup.scenario if isinstance(self.setup, Setup) else self.setup
+
+    @property
     def latency_run(self) -> Run | None:
         """The subject, in a study of ``compare``."""
         return self.subject if isinstance(self.subject, Run) and self.subject.purpose == "main" else None
+
+
+def parts_of(setup: Setup) -> list[Part]:
+    """Divide the experiment of one combination."""
+    kind = _kind(setup.scenario.command)
+    return [_part(kind, setup, task) for task in kind.tasks(setup)]
+
+
+def _part(kind: _Kind, setup: Setup, task: _Task) -> Part:
+    scenario = setup.scenario
+    first = _first_run(task)
+    settings = first.settings
+    inputs: list[object] = [replace(first, settings=_portable(settings, first.protocol), weight=0, shares=())]
+    if len(set(setup.shares)) > 1:  # the rows of all sites then depend on the shares
+        inputs.append(setup.shares)
+    if isinstance(task, Search):
+        inputs += (scenario.duration, scenario.warmup, task.slo)
+    if isinstance(task, Setup):
+        inputs.append(task.scenario.identity())
+
+    return Part(
+        key=_key(settings.protocol, inputs),
+        protocol=first.protocol,
+        seed=first.seed,
+        weight=task.weight if isinstance(task, Search) else first.weight,
+        subject=task,
+        setup=setup,
+        rows=partial(kind.rows, setup, task),
+        command=partial(kind.command, setup, task),
+        specs=(settings.protocol, *scenario.processes),
+    )
+
+
+def election_part(label: str, settings: Elections, prepared: Prepared) -> Part:
+    """Plan all elections of one protocol and seed. They have no ``Setup``."""
+    return Part(
+        key=_key(settings.protocol, (label, prepared.trial, prepared.since_crash_ns, prepared.trials, prepared.seed)),
+        protocol=label,
+        seed=prepared.seed,
+        weight=float(ELECTION * prepared.trials),
+        subject=prepared,
+        setup=settings,
+        rows=partial(elections.election_rows, label, prepared),
+        command=partial(command_line, settings),
+        specs=(settings.protocol,),
+    )
+
+
+def _first_run(task: _Task) -> Run:
+    if isinstance(task, Search):
+        settings = task.settings(min(PILOT_RATE, task.unbatched_leader_ops))
+        return Run(
+            "capacity", task.entry.label, task.seed, None, settings, settings.workload.rate * settings.duration_s
+        )
+    if isinstance(task, Setup):
+        return plan(task)[0]
+    assert isinstance(task, Run)
+    return task
+
+
+def _key(spec: str, inputs: object) -> str:
+    """Identify a protocol by its name and code, independently of its file's path, and hash it with ``inputs``."""
+    return digest(spec.rpartition(":")[2], package_hash(), user_digest(spec), inputs)
+
+
+def _portable(settings: Settings, label: str) -> Settings:
+    """Prepare ``settings`` for hashing, by replacing user processes and workload trace rows with their digests."""
+    trace = settings.trace and replace(settings.trace, sites=())
+    processes = tuple(map(process_source_digest, settings.processes))
+    name = Input("workload", settings.workload.name, "workload").given  # a folder's record has the same runs
+    workload = replace(settings.workload, name=name, layout=msgspec.UNSET)
+    return replace(settings, protocol=label, workload=workload, trace=trace, processes=processes, topology=None)
 
 
 def values_of(specs: Iterable[str]) -> Values:
@@ -107,284 +199,16 @@ def values_of(specs: Iterable[str]) -> Values:
     return tuple((spec.rpartition(":")[2], found) for spec in specs if (found := values_digest(spec)))
 
 
-def _key(spec: str, *settings: object) -> str:
-    """Identify a protocol by its name and code, independently of its file's path, and hash it with ``settings``."""
-    return digest(spec.rpartition(":")[2], package_hash(), user_digest(spec), *settings)
-
-
-def portable(settings: Settings, label: str) -> Settings:
-    """Prepare ``settings`` for hashing, by replacing user processes and workload trace rows with their digests."""
-    trace = settings.trace and msgspec.structs.replace(settings.trace, sites=())
-    processes = tuple(map(process_source_digest, settings.processes))
-    name = Input("workload", settings.workload.name, "workload").given  # a folder's record has the same runs
-    workload = msgspec.structs.replace(settings.workload, name=name, layout=msgspec.UNSET)
-    return msgspec.structs.replace(
-        settings, protocol=label, workload=workload, trace=trace, processes=processes, topology=None
-    )
-
-
-def _tolerated(settings: Settings) -> int:
-    protocol = find_protocol(settings.protocol)
-    size = len(settings.geography.replicas)
-    return protocol.tolerates(size, make_options(protocol, settings.options, size))
-
-
-def _spread_ms(settings: Settings) -> float:
-    options = make_options(find_protocol(settings.protocol), settings.options, len(settings.geography.replicas))
-    return election_spread_ms([msgspec.structs.asdict(options)])
-
-
-# compare
-
-
-def latency_parts(setup: Setup, seeds: Sequence[int] = ()) -> list[Part]:
-    """Plan a part for each run. ``seeds`` overrides the scenario's."""
-    scenario = setup.scenario
-    entries = dict(zip((entry.label for entry in setup.entries), scenario.protocols, strict=True))
-    quorums = {entry.label: write_quorum(setup, entry) for entry in setup.entries}
-    return [_latency_part(run, scenario, entries[run.protocol], quorums[run.protocol]) for run in plan(setup, seeds)]
-
-
-def _latency_part(run: Run, scenario: Scenario, entry: str, quorum: WriteQuorum | None = None) -> Part:
-    rows = partial(_latency_rows, run, quorum)
-    return _part_of_run(run, scenario, run.shares, rows, partial(replay_command, scenario, entry, run))
-
-
-def _part_of_run(
-    run: Run,
-    scenario: Scenario,
-    shares: Sequence[float],
-    rows: Callable[[Store], tuple[Rows, Sequence[Check]]],
-    command: Callable[[], str],
-) -> Part:
-    settings = run.settings
-    covered = msgspec.structs.replace(run, settings=portable(settings, run.protocol), weight=0, shares=())
-    is_weighted = len(set(shares)) > 1  # the rows of all sites then depend on the shares
-    return Part(
-        key=_key(settings.protocol, covered, shares if is_weighted else ()),
-        protocol=run.protocol,
-        seed=run.seed,
-        weight=run.weight,
-        subject=run,
-        scenario=scenario,
-        rows=rows,
-        command=command,
-        specs=(settings.protocol, *settings.processes),
-    )
-
-
-def _latency_rows(run: Run, quorum: WriteQuorum | None, store: Store) -> tuple[Rows, Sequence[Check]]:
-    outcome = store.simulator(run, cancelled)
-    numbers = outcome.numbers
-    if numbers is None:
-        return [], outcome.checks
-    if numbers.metrics:
-        warn_once("a study does not store the metrics that processes record; use compare for those")
-    warn_of_tiny_timeouts([numbers.diagnosis])
-
-    table = outcome.operations
-    cause = numbers.diagnosis.cause if has_unanswered(outcome) else None
-    faults = "; ".join(injected_faults(numbers.faults, run.settings)) or None
-    changes = len(leader_changes(run, outcome)) if find_protocol(run.settings.protocol).has_leader else None
-    rows = rows_of_run(run, table)
-    below_bound = quorum and below_bound_cell(run.settings, quorum, numbers.faults, rows)
-    costs = costs_per_commit(numbers)
-    of_run = (_tolerated(run.settings), changes, below_bound, *costs, run.settings.workload.rate or None)
-
-    further = cells_by_site(run, numbers, table)
-    outages = {ALL: outage_ms(run, numbers, table)}
-    site = SUMMARY.index("site")
-    return [(*row, *of_run, *further[row[site]], cause, faults, outages.get(row[site])) for row in rows], outcome.checks
-
-
-# failover
-
-
-def trial_parts(setup: Setup) -> list[Part]:
-    """Plan a part for each trial."""
-    scenario = setup.scenario
-    shares = scenario.shares
-    return [
-        _part_of_run(
-            trial,
-            scenario,
-            [*shares.values()],
-            partial(_trial_rows, trial, shares),
-            partial(trial_command, scenario, trial),
-        )
-        for trial in timed_trials(setup)
-    ]
-
-
-def _trial_rows(trial: Run, shares: Mapping[str, float], store: Store) -> tuple[Rows, Sequence[Check]]:
-    outcome = store.simulator(trial, cancelled)
-    if outcome.impact is None:
-        return [], reported_checks(outcome)
-
-    of_trial = (_tolerated(trial.settings), _spread_ms(trial.settings))
-    latencies = latencies_by_site(trial, outcome.impact, shares)
-    site = FAILOVER.index("site")
-    rows = [(*row, *of_trial, *latencies[row[site]]) for row in rows_of_trial(trial, outcome.impact)]
-    return rows, reported_checks(outcome)
-
-
-# throughput
-
-
-def search_parts(setup: Setup) -> list[Part]:
-    """Plan a part for each search."""
-    scenario = setup.scenario
-    return [
-        Part(
-            key=_key(search.entry.spec, search_inputs(search)),
-            protocol=search.entry.label,
-            seed=search.seed,
-            weight=search.weight,
-            subject=search,
-            scenario=scenario,
-            rows=partial(_search_rows, search),
-            command=partial(_search_command, search),
-            specs=(search.entry.spec, *scenario.processes),
-        )
-        for search in searches(setup)
-    ]
-
-
-def search_inputs(search: Search) -> tuple[Any, ...]:
-    """Return all that determines the runs of ``search``, besides the code."""
-    scenario = search.setup.scenario
-    return portable(search.settings(PILOT_RATE), search.entry.label), scenario.duration, scenario.warmup, search.slo
-
-
-def _search_command(search: Search) -> str:
-    return throughput.throughput_command(single_run_scenario(search.setup, search.entry.label, search.seed))
-
-
-def _search_rows(search: Search, store: Store) -> tuple[Rows, Sequence[Check]]:
-    findings = Findings(search, store.outcome)
-    found = maximum([findings])
-    checks = [check for _, outcome in findings.finished for check in outcome.checks]
-    if not found:
-        return [], checks
-
-    size = len(search.setup.sites)
-    read_mode = option_value(search.entry.all_options(size), "reads", "") or None
-    local_reads = search.setup.workload.reads > 0 and read_mode == "local"
-    up_to_date = None if findings.only_stopped_replicas_lag else all_up_to_date([findings])
-    manifest = Manifest.of(msgspec.to_builtins(manifest_settings(search.setup)))
-    contention = (hot_write_share(manifest), quorum_round_ms(manifest))
-    evidence = (*capacity_range(findings), up_to_date, int(local_reads), *contention)
-    return [
-        (search.entry.label, search.seed, *found, search.entry.tolerates(size), *evidence, *cause(findings))
-    ], checks
-
-
-# elections
-
-
-def election_part(label: str, settings: elections.Elections, prepared: Prepared) -> Part:
-    """Plan all elections of one protocol and seed."""
-    return Part(
-        key=_key(settings.protocol, election_inputs(label, prepared)),
-        protocol=label,
-        seed=prepared.seed,
-        weight=float(ELECTION * prepared.trials),
-        subject=prepared,
-        scenario=settings,
-        rows=partial(_election_rows, label, prepared),
-        command=partial(elections.command_line, settings),
-        specs=(settings.protocol,),
-    )
-
-
-def election_inputs(label: str, prepared: Prepared) -> tuple[Any, ...]:
-    """Return all that determines the election times, besides the code."""
-    return label, prepared.trial, prepared.since_crash_ns, prepared.trials, prepared.seed
-
-
-def _election_rows(label: str, prepared: Prepared, _store: Store) -> tuple[Rows, Sequence[Check]]:
-    try:
-        times_ns = [elect_ns(prepared, number) for number in range(prepared.trials)]
-    except Exception as error:  # report any protocol error without stopping the other runs
-        return [], [Check(NO_ERROR, "violated", 0, f"{type(error).__name__}: {error}")]
-    found = election_tables.summary([None if t is None else t / 1e6 for t in times_ns])
-    return [(label, prepared.seed, *found.values())], []
-
-
-# A ``TableKind``.
-
-
-def table_parts(setup: Setup) -> list[Part]:
-    """Plan a call of the kind's function for each protocol and seed."""
-    kind = TABLE_KINDS[setup.scenario.command]
-    parts = []
-    for seed in setup.scenario.seeds:
-        for entry in setup.entries:
-            scenario = single_run_scenario(setup, entry.label, seed)
-            single = msgspec.structs.replace(setup, scenario=scenario, entries=(entry,))
-            sample = plan_run(single, "main", entry, seed, None)
-            part = Part(
-                key=_key(entry.spec, scenario.identity(), portable(sample.settings, entry.label)),
-                protocol=entry.label,
-                seed=seed,
-                weight=sample.weight,
-                subject=single,
-                scenario=scenario,
-                rows=partial(_table_rows, kind, single),
-                command=partial(kind.command, scenario),
-                specs=(entry.spec, *scenario.processes),
-            )
-            parts.append(part)
-    return parts
-
-
-def _table_rows(kind: TableKind, setup: Setup, store: Store) -> tuple[Rows, Sequence[Check]]:
-    rows, finished = kind.experiment(setup, Lab(store))
-    return [tuple(row) for row in rows], [check for _, outcome in finished for check in outcome.checks]
-
-
-# All kinds.
-
-
-def parts_of(setup: Setup) -> list[Part]:
-    """Divide the experiment of one combination."""
-    dividers: dict[str, Callable[[Setup], list[Part]]] = {
-        Scenario.command: latency_parts,
-        failover.KIND: trial_parts,
-        throughput.KIND: search_parts,
-    }
-    return dividers.get(setup.scenario.command, table_parts)(setup)
-
-
 def shortened(part: Part) -> Part:
     """Return a short, fault-free sample of ``part``, for estimating its running time."""
-    subject = part.subject
-    if isinstance(part.scenario, elections.Elections):
-        assert isinstance(subject, Prepared)
-        count = min(subject.trials, SAMPLE_OPERATIONS // ELECTION)
-        return election_part(part.protocol, part.scenario, msgspec.structs.replace(subject, trials=count))
+    if isinstance(part.setup, Elections):
+        assert isinstance(part.subject, Prepared)
+        count = min(part.subject.trials, SAMPLE_OPERATIONS // ELECTION)
+        return election_part(part.protocol, part.setup, replace(part.subject, trials=count))
 
-    if isinstance(subject, Search):
-        settings = subject.settings(min(PILOT_RATE, subject.unbatched_leader_ops))
-        subject = Run("main", part.protocol, part.seed, None, settings, settings.workload.rate * settings.duration_s)
-    if isinstance(subject, Setup):
-        subject = plan(subject)[0]
-    assert isinstance(subject, Run)
-    settings = subject.settings
-    share = min(1.0, max(SAMPLE_OPERATIONS / subject.weight, 0.5 / settings.duration_s))
-    fault_free = msgspec.structs.replace(settings, faults=(), nemesis=None, processes=())
-    short = msgspec.structs.replace(fault_free, duration_s=share * settings.duration_s, warmup_s=0.0)
-    run = Run("main", part.protocol, part.seed, None, short, share * subject.weight, shares=subject.shares)
-    return _latency_part(run, part.scenario, part.protocol)
-
-
-def columns(kind: str) -> tuple[str, ...]:
-    """Return the result columns for a kind of study."""
-    of_other_kinds = {
-        **{name: each.columns for name, each in TABLE_KINDS.items()},
-        ELECTIONS: ELECTION_COLUMNS,
-        failover.KIND: (*FAILOVER, TOLERATED_COLUMN, SPREAD_COLUMN, *FAULT_LATENCIES),
-        throughput.KIND: (*SEARCH_COLUMNS, TOLERATED_COLUMN, *_EVIDENCE_COLUMNS, *CAUSE),
-    }
-    of_comparison = (*SUMMARY, TOLERATED_COLUMN, "leader_changes", BELOW_BOUND_COLUMN, *PER_COMMIT, "offered_ops")
-    return of_other_kinds.get(kind, (*of_comparison, *RUN_COLUMNS))
+    first = _first_run(part.subject)
+    share = min(1.0, max(SAMPLE_OPERATIONS / first.weight, 0.5 / first.settings.duration_s))
+    fault_free = replace(first.settings, faults=(), nemesis=None, processes=())
+    short = replace(fault_free, duration_s=share * fault_free.duration_s, warmup_s=0.0)
+    run = Run("main", part.protocol, part.seed, None, short, share * first.weight, shares=first.shares)
+    return _part(_KINDS["compare"], part.setup, run)

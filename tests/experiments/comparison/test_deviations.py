@@ -12,6 +12,7 @@ from consensus_bench.experiments.comparison.published_order import published_var
 from consensus_bench.experiments.comparison.workloads import alternatives, with_free_fsyncs, with_rotated_keys
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.probes import slowed
@@ -126,7 +127,9 @@ def reported(changes, monkeypatch=None):
     setup = prepare(make_scenario(BASE | changes))
     variants = [*published_variants(setup), *alternatives(setup), *with_rotated_keys(setup), *with_free_fsyncs(setup)]
     main = [run for run in plan(setup) if run.purpose == "main"]
-    others = derived([*(run for each in variants for run in each.runs), *crash_runs(setup), *plan(setup)[len(main) :]])
+    others = derived(
+        [*(run for each in variants for run in each.runs), *crash_runs(setup), *with_sweeps(setup)[len(main) :]]
+    )
     for search in scorecard_searches(setup):
         others += derived_by_search(Findings(search, lambda _: Outcome([], None)))
     found = {}

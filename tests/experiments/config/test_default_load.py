@@ -10,10 +10,10 @@ import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.scenario.scenario_file import saved_text
 from consensus_bench.scenario.study import StudyOptions
@@ -156,7 +156,7 @@ def test_a_trial_has_20_operations_before_its_fault(rate, at_s):
 
 @pytest.mark.parametrize("purpose", ["load", "conflict"])
 def test_a_level_of_a_sweep_at_a_low_rate_is_an_open_loop_with_a_p99(purpose):
-    runs = plan(prepare(settings(protocols="epaxos", rate=10, load_rates=[10])))
+    runs = with_sweeps(prepare(settings(protocols="epaxos", rate=10, load_rates=[10])))
     levels = [run.settings for run in runs if run.purpose == purpose]
     assert {round(each.workload.rate * (each.duration_s - each.warmup_s)) for each in levels} == {1100}
 

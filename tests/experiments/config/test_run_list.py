@@ -8,6 +8,7 @@ import pytest
 from small import PRIMARY, small
 
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
+from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.measure.rates import leader_capacity
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import conflict_levels, plan
@@ -16,7 +17,7 @@ from consensus_bench.simulation.profiles import find_profile
 
 def test_every_protocol_seed_and_level_has_a_unique_key() -> None:
     setup = prepare(small(protocols=["epaxos", PRIMARY], seeds=3, load_rates=[10, 20.5], conflict_levels=[0, 50]))
-    runs = plan(setup)
+    runs = with_sweeps(setup)
     kinds = [run.purpose for run in runs]
     assert kinds == ["main"] * 6 + ["load"] * 4 + ["conflict"] * 4
     assert len({run.key for run in runs}) == len(runs)
@@ -57,4 +58,4 @@ def test_conflicts_are_swept_only_where_there_is_a_hot_key() -> None:
 
 @pytest.mark.parametrize(("levels", "given", "used"), [("auto", 30.5, 10.5), ("auto", 4, 4), ([10], 30.5, 30.5)])
 def test_only_long_automatic_conflict_levels_are_shortened(levels: object, given: float, used: float) -> None:
-    assert plan(prepare(small(conflict_levels=levels, conflict_duration=given)))[-1].settings.duration_s == used
+    assert with_sweeps(prepare(small(conflict_levels=levels, conflict_duration=given)))[-1].settings.duration_s == used

@@ -7,6 +7,7 @@ import pytest
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.plan import Search
+from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.live import scenario as live
 from consensus_bench.scenario.bounds import bounds
 from consensus_bench.scenario.command_line import command_line, replay_command
@@ -140,7 +141,7 @@ def test_sweeps_start_at_the_preferred_leader_and_so_does_their_replay():
     setup = setup_of(
         sites=FIVE, protocols="raft", seeds=1, leader="Ohio", preferred_leaders="Tokyo", conflict_levels="5"
     )
-    main, sweep = plan(setup)
+    main, sweep = with_sweeps(setup)
     assert (main.settings.first_leader, sweep.settings.first_leader) == (1, 4)
     assert "--leader " not in replay_command(setup.scenario, "raft", sweep)
 

@@ -15,6 +15,7 @@ from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.study.run import run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import searches
+from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.lab.conduct import Interrupted
 from consensus_bench.lab.manifest import manifest_settings
@@ -112,7 +113,7 @@ def test_contradictory_settings_are_rejected(row, changes, cause):
 
 
 def test_sweeps_and_searches_cycle_through_each_sites_rows():
-    run = plan(setup(load_rates=[100]))[-1]
+    run = with_sweeps(setup(load_rates=[100]))[-1]
     result = measure(run)
     table = result.operations
     keys = table.key[table.site == 1].tolist()

@@ -16,7 +16,7 @@ from pandas import DataFrame
 from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.study.parts import latency_parts, search_parts, trial_parts
+from consensus_bench.experiments.study.parts import parts_of
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
@@ -163,11 +163,8 @@ def settings_of(kind, name, entry):
 def planned(kind, given):
     """Return the command's runs, by the keys that they would have in a study."""
     scenario = read_scenario(None).settings(SETTINGS[kind], given)
-    if kind == "failover":
-        return {each.key for each in trial_parts(resolve_failover(scenario, ""))}
-    if kind == "throughput":
-        return {each.key for each in search_parts(prepare(scenario))}
-    return {each.key for each in latency_parts(prepare(scenario))}
+    setup = resolve_failover(scenario, "") if kind == "failover" else prepare(scenario)
+    return {each.key for each in parts_of(setup)}
 
 
 def other_runs(kind, name, entry):

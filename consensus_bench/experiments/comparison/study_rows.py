@@ -1,0 +1,147 @@
+"""A main run in a study: its rows of ``summary.csv``, with what a comparison keeps in its other tables."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from consensus_bench.experiments.comparison.scorecard import (
+    POPULATION_COLUMNS,
+    has_unanswered,
+    leader_changes,
+    populations,
+)
+from consensus_bench.folder.latency_tables import (
+    ALL,
+    BUSIEST,
+    OF_REPLICA,
+    PER_COMMIT,
+    SUMMARY,
+    Row,
+    busiest_resource,
+    costs_per_commit,
+    replica_cells,
+    rows_of_run,
+)
+from consensus_bench.folder.study import TOLERATED_COLUMN
+from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.impact import trial_events
+from consensus_bench.measure.metrics.downtime import longest_outage_ms
+from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN, beats_bound, independent_samples, jitter_cv
+from consensus_bench.measure.metrics.treatment import FAULT_COLUMNS, injected_faults
+from consensus_bench.measure.operations import Operations, window_of
+from consensus_bench.measure.outcome import Finished, Numbers
+from consensus_bench.measure.run import Run
+from consensus_bench.scenario.bounds import WriteQuorum, write_quorum
+from consensus_bench.scenario.ignored import warn_of_tiny_timeouts
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
+from consensus_bench.simulation.faults.kinds import ChangeMembers
+from consensus_bench.simulation.world_state import Settings
+
+RUN_COLUMNS: Final = ("fast_share", "commits", *OF_REPLICA, *BUSIEST, *POPULATION_COLUMNS)
+COLUMNS: Final = (
+    *SUMMARY, TOLERATED_COLUMN, "leader_changes", BELOW_BOUND_COLUMN, *PER_COMMIT, "offered_ops", *RUN_COLUMNS,
+)  # fmt: skip
+WITH_FAULTS: Final = (*COLUMNS, *FAULT_COLUMNS, "outage_ms")
+"""Every row has these cells, but the table of a study without faults omits the last ones."""
+
+
+def latency_rows(setup: Setup, run: Run, lab: Lab) -> tuple[list[Row], Finished]:
+    """Simulate ``run``. It has no rows after a violation."""
+    finished = lab.outcomes([run])
+    [(_, outcome)] = finished
+    numbers = outcome.numbers
+    if numbers is None:
+        return [], finished
+    if numbers.metrics:
+        warn_once("a study does not store the metrics that processes record; use compare for those")
+    warn_of_tiny_timeouts([numbers.diagnosis])
+
+    [entry] = (each for each in setup.entries if each.label == run.protocol)
+    table = outcome.operations
+    rows = rows_of_run(run, table)
+    changes = len(leader_changes(run, outcome)) if entry.protocol.has_leader else None
+    below_bound = below_bound_cell(run.settings, write_quorum(setup, entry), numbers.faults, rows)
+    rate = run.settings.workload.rate or None
+    of_run = (entry.tolerates(len(setup.sites)), changes, below_bound, *costs_per_commit(numbers), rate)
+
+    by_site = _cells_by_site(run, numbers, table)
+    cause = numbers.diagnosis.cause if has_unanswered(outcome) else None
+    faults = "; ".join(injected_faults(numbers.faults, run.settings)) or None
+    outages = {ALL: longest_outage_ms(table, trial_events(_Observed.of(run, numbers), table, 0))}
+    site = SUMMARY.index("site")
+    return [(*row, *of_run, *by_site[row[site]], cause, faults, outages.get(row[site])) for row in rows], finished
+
+
+class _Observed(NamedTuple):
+    """Implements ``ObservedRun`` for a stored result."""
+
+    settings: Settings
+    fault_log: list[Injected]
+    suspicions: list[tuple[int, int]]
+    elections: list[tuple[int, int]]
+    group_elections: list[tuple[int, int, int]]
+
+    @classmethod
+    def of(cls, run: Run, numbers: Numbers) -> _Observed:
+        settings = replace(run.settings, duration_s=numbers.duration_s or run.settings.duration_s)
+        return cls(settings, numbers.faults, numbers.suspicions, numbers.elections, numbers.group_elections)
+
+
+def _cells_by_site(run: Run, numbers: Numbers, operations: Operations) -> dict[str, tuple[Any, ...]]:
+    """Return the cells of ``RUN_COLUMNS`` for ``ALL``, and for each client site with the replica that is there."""
+    geography = run.settings.geography
+    measured = operations.measured(window_of(run.settings))
+    replicas = {
+        geography.places[place]: dict(zip(OF_REPLICA, replica_cells(numbers, replica), strict=True))
+        for replica, place in enumerate(geography.replicas)
+    }
+
+    found = {ALL: _of_all_sites(run, numbers, operations, replicas)}
+    for number, place in enumerate(geography.clients):
+        site = geography.places[place]
+        found[site] = {"fast_share": measured.at_site(number).fast_share, **replicas.get(site, {})}
+    return {site: tuple(map(cells.get, RUN_COLUMNS)) for site, cells in found.items()}
+
+
+def _of_all_sites(
+    run: Run, numbers: Numbers, operations: Operations, replicas: dict[str, dict[str, Any]]
+) -> dict[str, Any]:
+    cells: dict[str, Any] = {"fast_share": numbers.fast_share, "commits": numbers.commits}
+    cells.update(zip(BUSIEST, busiest_resource([*replicas], numbers.usage), strict=True))
+    for name in OF_REPLICA:
+        cells[name] = max((own[name] for own in replicas.values() if own[name] is not None), default=None)
+
+    workload = run.settings.workload
+    if run.shares and workload.keys == "conflict" and 0 < workload.conflict < 100:
+        cells.update(populations([(operations, window_of(run.settings))], run.shares))
+    return cells
+
+
+def below_bound_cell(settings: Settings, quorum: WriteQuorum, faults: Iterable[Injected], rows: Iterable[Row]) -> int:
+    """Return 1 if some site's writes beat their lower bound, and otherwise 0. ``rows`` are those of ``summary.csv``.
+
+    The bounds assume the first members and the matrix's delays, which a user process can shorten.
+    """
+    changed_members = any(
+        fault.kind == ChangeMembers.__struct_config__.tag and fault.outcome == TOOK_EFFECT for fault in faults
+    )
+    if changed_members or settings.processes:
+        return 0
+
+    geography = settings.geography
+    clients = {geography.places[client]: client for client in geography.clients}
+    cv = jitter_cv(settings.jitter, geography)
+    for cells in rows:
+        row = dict(zip(SUMMARY, cells, strict=True))
+        if row["metric"] != "execute" or row["site"] not in clients or row["write_p50_ms"] is None:
+            continue
+        floor_ms = quorum.floor_ms(geography, clients[row["site"]])
+        samples = independent_samples(row["write_count"], settings.duration_s - settings.warmup_s)
+        if beats_bound(row["write_p50_ms"], samples, floor_ms, cv, needs_majority=quorum.is_majority):
+            return 1
+    return 0

@@ -1,0 +1,80 @@
+"""Variants repeat a scenario's runs with changed settings: a scorecard's other rows, its controls and the sweeps."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import product
+from typing import NamedTuple, Self
+
+from msgspec.structs import replace
+
+from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.outcome import Finished
+from consensus_bench.measure.run import Purpose, Run
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.scenario.run_list import IGNORE_KEYS, conflict_levels, load_levels, plan, plan_run
+from consensus_bench.scenario.scenario import AUTO_CONFLICTS
+
+
+class Variant(NamedTuple):
+    """One protocol under a changed ``setup``. It has no ``runs`` if the scenario's own runs stand for them."""
+
+    name: str
+    label: str
+    setup: Setup
+    runs: Sequence[Run]
+    finished: Finished = ()
+
+    @classmethod
+    def of(cls, name: str, label: str, setup: Setup, runs: Iterable[Run]) -> Self:
+        """Plan a variant, whose runs know its name."""
+        return cls(name, label, setup, [replace(run, row=name) for run in runs])
+
+
+def runs_of(variants: Iterable[Variant]) -> list[Run]:
+    """Return the planned runs."""
+    return [run for each in variants for run in each.runs]
+
+
+def finished_of(variants: Iterable[Variant]) -> Finished:
+    """Return the finished runs, with their outcomes."""
+    return [pair for each in variants for pair in each.finished]
+
+
+def plan_variants(lab: Lab, variants: Sequence[Variant]) -> Callable[[], list[Variant]]:
+    """Ask for the runs of ``variants``. Return a function that waits for them, and fills in ``finished``."""
+    wait = lab.plan_runs(runs_of(variants))
+
+    def finished() -> list[Variant]:
+        outcomes = {run.key: outcome for run, outcome in wait()}
+        return [
+            each._replace(finished=[(run, outcomes[run.key]) for run in each.runs if run.key in outcomes])
+            for each in variants
+        ]
+
+    return finished
+
+
+def load_sweep(setup: Setup) -> list[Variant]:
+    """Plan the listed loads. Automatic ones follow from a search for the maximum throughput instead."""
+    return list(_sweep(setup, "load", load_levels(setup)))
+
+
+def conflict_sweep(setup: Setup) -> list[Variant]:
+    """Plan the conflict rates."""
+    return list(_sweep(setup, "conflict", conflict_levels(setup)))
+
+
+def with_sweeps(setup: Setup) -> list[Run]:
+    """Plan the main runs and both sweeps. Raises ``ConfigError`` if any run is too large."""
+    return [*plan(setup), *runs_of(load_sweep(setup)), *runs_of(conflict_sweep(setup))]
+
+
+def _sweep(setup: Setup, purpose: Purpose, levels: Sequence[float]) -> Iterator[Variant]:
+    """For a protocol that ignores keys, the automatic conflict levels share the highest one's run."""
+    scenario = setup.scenario
+    may_share = purpose == "conflict" and scenario.conflict_levels == "auto" and not setup.workload.reads
+    for level, seed, entry in product(levels, scenario.seeds[: scenario.sweep_seeds], setup.entries):
+        simulated = max(AUTO_CONFLICTS) if may_share and entry.spec in IGNORE_KEYS else level
+        run = replace(plan_run(setup, purpose, entry, seed, simulated), level=level)
+        yield Variant.of(purpose, entry.label, setup, [run])
