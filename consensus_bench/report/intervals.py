@@ -40,7 +40,7 @@ class WithIntervals:
         ``ratio_high`` follow. A difference is significant if its interval excludes zero. For downtimes, it is the
         median of the trials' differences.
 
-        A comparison has the mean and the percentiles of the response time, as under "Significance" in its report. Each
+        A comparison has the mean and the percentiles of the response time, as in its report. Each
         is computed per seed, so a percentile can differ from that in ``scores``. One with too few operations has no
         row. A failover run has the median downtimes of each ``fault``. A throughput search has its maximum, without
         the uncertainty of the CPU costs that ``throughputs()`` has.

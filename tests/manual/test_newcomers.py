@@ -111,8 +111,8 @@ def test_a_registered_metric_appears_in_the_report_of_an_older_run(monkeypatch):
     monkeypatch.setitem(SITE_METRICS, "retried_share", metric)
     monkeypatch.setattr(tables, "SUMMARY", (*tables.SUMMARY, "retried_share"))  # derived at import
     section = latency_section(consensus_bench.load(ROOT / "tests/report/older/compare"))
-    table = next(each for each in tables_in(section.blocks) if "retried" in each.columns)
-    assert {row[0]: row[table.columns.index("retried")] for row in table.rows}["epaxos"] == "1.1%"
+    [(table, row)] = ((each, row) for each in tables_in(section.blocks) for row in each.rows if row[0] == "retried")
+    assert row[table.columns.index("EPaxos")] == "1.1%"
     assert metric.meaning in texts_in(section.blocks)
 
 

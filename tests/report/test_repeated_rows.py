@@ -8,7 +8,6 @@ from checking_helpers import slow_if
 from comparison_rows import lines
 from released import unpack
 
-from consensus_bench.report.compare.page.significance import differences
 from consensus_bench.report.compare.plots.over_time import before_and_after
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.summary import fault_topic
@@ -41,20 +40,6 @@ def test_a_period_without_operations_has_no_column(tmp_path, start_ms, end_ms, p
     table = before_and_after(run, faults)
     assert table.columns[2:] == periods
     assert {len(row) for row in table.rows} == {2 + len(periods)}
-
-
-@pytest.mark.parametrize(
-    ("raft_ms", "epaxos_ms", "is_significant"), [(100.01, 100, False), (101, 100, True), (0.03, 0.01, True)]
-)
-def test_a_difference_that_rounds_to_zero_is_significant_only_if_the_latencies_are_as_small(
-    tmp_path, raft_ms, epaxos_ms, is_significant
-):
-    def edit(frames):
-        for protocol, ms in {"raft": raft_ms, "epaxos": epaxos_ms}.items():
-            known.change(frames["summary"], f"protocol == '{protocol}'", mean_ms=ms, sites_mean_ms=ms)
-
-    [row] = differences(known.write(tmp_path, (known.summary, known.bounds), edit))[0].rows
-    assert row[-1].startswith("significant") == is_significant
 
 
 @pytest.mark.parametrize(("stall_ms", "count"), [(0, 0), slow_if(True, 1900, 1)])

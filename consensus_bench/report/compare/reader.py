@@ -7,9 +7,10 @@ from pathlib import Path
 
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.compare import summary
+from consensus_bench.report.compare.confidence import latency_samples
 from consensus_bench.report.compare.crashes import headline_crashes, recovery_notes
+from consensus_bench.report.compare.details import detail_topics
 from consensus_bench.report.compare.deviations import sweep_deviation_lines
-from consensus_bench.report.compare.page.significance import latency_samples_by_seed
 from consensus_bench.report.compare.page.step_by_step import critical_path_figure
 from consensus_bench.report.compare.plots.figures import RunWithFigures
 from consensus_bench.report.compare.plots.metrics import metric_figures
@@ -40,7 +41,7 @@ class ComparisonRun(RunWithFigures, WithLatencies, WithThroughputs, WithDowntime
 
     @property
     def other_topics(self) -> Sequence[Topic]:
-        return summary.other_topics(self)
+        return [*summary.other_topics(self), *detail_topics(self)]
 
     def findings(self) -> list[Block]:
         return [block for topic in summary.screen_topics(self) for block in topic_blocks(topic)]
@@ -63,7 +64,7 @@ class ComparisonRun(RunWithFigures, WithLatencies, WithThroughputs, WithDowntime
         return notes
 
     def seed_samples(self) -> list[Sample]:
-        return latency_samples_by_seed(self)
+        return latency_samples(self)
 
     def search_rows(self) -> Frame:
         return printed_searches(self.capacity)

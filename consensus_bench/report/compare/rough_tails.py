@@ -13,46 +13,37 @@ from consensus_bench.measure.metrics.weighted import operation_weights
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
-from consensus_bench.report.model import ALL_SITES, Row
+from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row
 from consensus_bench.report.noisy_tails import is_wide, percentile_interval
-from consensus_bench.report.topics.latency import COMMIT, MIN_SAMPLES, OWN, P99
+from consensus_bench.report.topics.latency import COMMIT, MIN_SAMPLES
 
 _STALENESS: Final = "staleness"
 _SHARES: Final = {"p90_ms": 0.9, "p99_ms": 0.99, "p999_ms": 0.999}
 
 
 def with_rough_tails(run: ComparisonFolder, row: Row) -> Row:
-    """Mark each p99 of the main runs in ``row`` and its details whose confidence interval is wide."""
+    """Mark each high percentile of the main runs in ``row`` and its details whose confidence interval is wide."""
     details = tuple(with_rough_tails(run, each) if isinstance(each, Row) else each for each in row.details)
-    tail = row.measures[-1].key
-    if not len(run.operations) or not tail.endswith(P99.key):
-        return replace(row, details=details)
-
-    key = _STALENESS if tail.startswith(_STALENESS) else row.condition
-    cells = {}
-    for name, (*others, estimate) in row.cells.items():
-        is_rough = _is_rough(run, name, key, P99.key, row.site) if 0 < estimate.value < math.inf else None
-        cells[name] = (*others, estimate if is_rough is None else replace(estimate, is_rough=is_rough))
+    cells = {
+        name: tuple(_marked(run, row, name, *each) for each in zip(row.measures, own, strict=True))
+        for name, own in row.cells.items()
+    }
     return replace(row, cells=cells, details=details)
 
 
-def marked(run: ComparisonFolder, protocol: str, column: str, cell: str, site: str = ALL_SITES) -> str:
-    """Add the mark to a ``cell`` of the summary's ``column``, such as "p99_ms", if it is an uncertain number."""
-    key = _STALENESS if column.startswith(_STALENESS) else OWN
-    percentile = column.removeprefix(f"{_STALENESS}_")
-    is_tail = percentile in _SHARES and cell[:1].isdigit() and len(run.operations)
-    return f"~{cell}" if is_tail and _is_rough(run, protocol, key, percentile, site) else cell
-
-
-def _is_rough(run: ComparisonFolder, protocol: str, key: str, percentile: str, site: str) -> bool | None:
-    """Return None if there are too few operations for the ``percentile``."""
-    samples = _samples(run, key).get(protocol)
-    if samples is not None and site != ALL_SITES:
-        samples = samples[samples["site"] == site]
+def _marked(run: ComparisonFolder, row: Row, protocol: str, measure: Measure, estimate: Estimate) -> Estimate:
+    """An estimate keeps the mark from its seeds if there are too few operations for its percentile."""
+    percentile = measure.key.removeprefix(f"{_STALENESS}_")
+    if percentile not in _SHARES or not len(run.operations) or not 0 < estimate.value < math.inf:
+        return estimate
+    samples = _samples(run, row.condition if percentile == measure.key else _STALENESS).get(protocol)
+    if samples is not None and row.site != ALL_SITES:
+        samples = samples[samples["site"] == row.site]
     if samples is None or len(samples) < MIN_SAMPLES[percentile] or not samples["weight"].sum():
-        return None
+        return estimate
     weights, batches = samples["weight"], samples["batch"]
-    return is_wide(percentile_interval(samples["ms"], _SHARES[percentile], weights=weights, batches=batches))
+    found = percentile_interval(samples["ms"], _SHARES[percentile], weights=weights, batches=batches)
+    return replace(estimate, is_rough=is_wide(found))
 
 
 @remembered

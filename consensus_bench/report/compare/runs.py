@@ -8,7 +8,7 @@ from typing import Final
 from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.measure.metrics.treatment import load_start_s
-from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS
+from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import injected_rows
 from consensus_bench.report.common.setup.groups import has_several_groups, longest_waits_ms
 from consensus_bench.report.compare.samples.too_fast import too_fast
@@ -77,3 +77,8 @@ def _down(run: ComparisonFolder, by: list[str]) -> list[tuple[str, ...]]:
     is_long_quiet = groups["waits"].any() & (quiet_ns > OUTAGE_MS * NS_PER_MS)
     is_down = is_long_quiet | (groups["waits"].last() & (quiet_ns > 0))
     return list(is_down.index[is_down.to_numpy(bool)])
+
+
+def infinite_label(run: ComparisonFolder, protocol: str) -> str:
+    """Return the words for an infinite latency."""
+    return TOO_SHORT if protocol in latency_runs(getattr(run, "whole", run)).too_short else "unbounded"

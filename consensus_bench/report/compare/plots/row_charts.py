@@ -14,12 +14,12 @@ from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.drawing.row_chart import RowChart, too_few_trials
 from consensus_bench.report.common.drawing.style import NOT_MEASURED
-from consensus_bench.report.common.outcomes.caveats import infinite_labels
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.setup.groups import has_several_groups
 from consensus_bench.report.compare.failover import crash_phase_rows, failover_topic
 from consensus_bench.report.compare.latency import tail_rows, workload_rows
 from consensus_bench.report.compare.plots.distributions import response_time
+from consensus_bench.report.compare.runs import infinite_label
 from consensus_bench.report.compare.samples.latency_rows import breakdown_at, phase_names
 from consensus_bench.report.compare.samples.stale_reads import labelled
 from consensus_bench.report.compare.samples.summary import by_site_and_protocol, sites_of
@@ -153,7 +153,7 @@ def _why_no_breakdown(run: ComparisonFolder, row: Row, protocol: str) -> str:
     if not measured:
         return NOT_MEASURED
     if math.isinf(measured[key]):
-        return infinite_labels(run)[protocol]
+        return infinite_label(run, protocol)
     completed = by_site_and_protocol(run.breakdown).get((row.site, protocol), measured)["count"]
     least = MIN_SAMPLES.get(key, 0)
     return f"under {least:,} operations" if completed < least else NOT_MEASURED

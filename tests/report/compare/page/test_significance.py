@@ -7,12 +7,12 @@ import random
 from pathlib import Path
 
 import numpy as np
+import pandas as pd
 import pytest
 import run_folder
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from scipy.stats import ttest_1samp, ttest_rel
-from text_checks import mentions
 
 from consensus_bench.measure.metrics.intervals import (
     MIN_BOOTSTRAP_RUNS,
@@ -23,10 +23,11 @@ from consensus_bench.measure.metrics.intervals import (
     runs_for,
 )
 from consensus_bench.report import load
-from consensus_bench.report.common.estimates import NOT_SIGNIFICANT, plus_minus
-from consensus_bench.report.compare.page.significance import differences, speedup_summary
-from consensus_bench.report.compare.samples.warmup import transient_length, warm_up
+from consensus_bench.report.common.estimates import plus_minus
+from consensus_bench.report.compare.confidence import confidence_blocks
+from consensus_bench.report.compare.samples.warmup import transient_length, warm_up_warning
 from consensus_bench.report.document.blocks import tables_in
+from consensus_bench.report.memo import remembering
 
 PAIRS = st.lists(st.tuples(*[st.floats(1, 1000)] * 2), min_size=2, max_size=8)
 
@@ -104,31 +105,15 @@ def test_one_run_has_no_confidence_interval() -> None:
     assert plus_minus(Interval(1.4849, 1.4789, 1.4909), 2) == "1.48 ± 0.01"
 
 
-@pytest.mark.slow
-def test_speedup_is_reported_only_if_significant(tmp_path: Path) -> None:
-    shown = speedup_summary(load(run_folder.write(tmp_path / "five", ("paxos", "raft"), seeds=5)))
-    assert shown.startswith("The mean of Raft is 1.2")
-    assert "paxos" in shown and "5 seeds" in shown
-    folder = run_folder.write(tmp_path / "alike", ("paxos", "raft"), seeds=5)
-    text = (folder / "summary.csv").read_text().splitlines()
-    paxos = [line for line in text if line.startswith("paxos")]
-    (folder / "summary.csv").write_text("\n".join([text[0], *paxos, *(f"raft{line[5:]}" for line in paxos)]))
-    assert mentions(speedup_summary(load(folder)), "paxos", "Raft", NOT_SIGNIFICANT)
-    pairs, percentiles = tables_in(differences(load(folder)))
-    assert pairs.rows[0][-1] == NOT_SIGNIFICANT
-    assert pairs.rows[0][1] == "0.0"
-    assert all("±" in cell for cell in percentiles.rows[0][1:])
-    assert percentiles.columns[-1] == "p99"  # too few operations per run for p99.9
-    assert speedup_summary(load(run_folder.write(tmp_path / "one", seeds=1))) == ""
-
-
-@pytest.mark.parametrize(("factor", "size"), [(1.03, "under"), (1.08, "at least")])
-def test_a_significant_difference_is_sized_but_not_ranked(tmp_path: Path, factor: float, size: str) -> None:
-    run = load(run_folder.write(tmp_path))
-    is_raft = run.summary["protocol"] == "raft"
-    run.summary.loc[~is_raft, "mean_ms"] = factor * run.summary.loc[is_raft, "mean_ms"].to_numpy()
-    cell = tables_in(differences(run))[0].rows[0][-1]
-    assert cell.startswith("significant") and cell.endswith(f"{size} 5 %")
+@remembering()
+def test_differences_are_paired_by_seed(tmp_path: Path) -> None:
+    """The seeds differ by 100 ms, but the protocols by 1, 2 and 3 ms. Student's t for three seeds is 4.30."""
+    run = load(run_folder.write(tmp_path, seeds=3))
+    seeds = pd.to_numeric(run.summary["seed"], "coerce").rank(method="dense")
+    run.summary["mean_ms"] = seeds * (100 + run.summary["protocol"].eq("epaxos"))
+    estimates, differences = tables_in(confidence_blocks(run))
+    assert estimates.rows[0] == ["mean", "200.0 ± 248.5", "202.0 ± 250.9"]
+    assert differences.rows[0][:2] == ["EPaxos − Raft", "2.0 ± 2.5"]
 
 
 def test_steady_state_detection() -> None:
@@ -140,15 +125,7 @@ def test_steady_state_detection() -> None:
 def test_a_short_warm_up_is_reported(tmp_path: Path) -> None:
     scenario = {**run_folder.manifest(("raft",), 1)["scenario"], "duration": 10.0}
     run = load(run_folder.write(tmp_path, ("raft",), scenario=scenario))
-    assert "steady state" in warm_up(run)
+    assert not warm_up_warning(run)
     slow = run.operations["due_ns"] < 3_000_000_000
     run.operations.loc[slow, "answered_ns"] += 200_000_000
-    assert "Raft settles after 3" in warm_up(run)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("seeds", "is_tested"), [(3, False), (6, True)])
-def test_medians_without_an_interval_are_not_called_alike(seeds, is_tested, tmp_path, monkeypatch):
-    monkeypatch.setattr("consensus_bench.report.compare.page.significance._uses_medians", lambda _: True)
-    [row] = tables_in(differences(load(run_folder.write(tmp_path, ("paxos", "raft"), seeds=seeds))))[0].rows
-    assert (row[-1].startswith("significant"), row[-1] == "not tested") == (is_tested, not is_tested)
+    assert "Raft settles after 3" in warm_up_warning(run)[0]

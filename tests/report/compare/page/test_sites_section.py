@@ -7,14 +7,14 @@ import pytest
 from known_runs import EU, US, change
 
 from consensus_bench.report.common.places import Places
-from consensus_bench.report.compare.page.sites_section import sites_section
+from consensus_bench.report.compare.page.latency import sites_section
 from consensus_bench.report.memo import remembering
 
 
 @remembering()
 def test_each_site_has_its_mean_its_tail_and_its_round_trips(tmp_path):
     topology = {"rtt_ms": {"sites": [US, EU], "matrix": [[0, 60], [80, 0]]}}
-    times, trips = sites_section(known.write(tmp_path, [known.summary], topology=topology)).blocks[:2]
+    times, _, trips = sites_section(known.write(tmp_path, [known.summary], topology=topology)).blocks[:3]
     assert times.columns[1:] == ["Raft", "EPaxos"]
     assert times.rows == [[US, "203 / 250", "103 / 150"], [EU, "243 / 290", "143 / 190"]]
     assert trips.rows == [[US, "", "70"], [EU, "70", ""]]
