@@ -336,6 +336,7 @@ def _unelected_leaders(world: World) -> list[int]:
 
 def _numbers(world: World, operations: Operations) -> Numbers:
     window = window_of(world.settings)
+    measured = operations.measured(window)
     throughput_ops = operations.throughput(window)
 
     by_kind = latencies_by_kind(operations, window)
@@ -349,7 +350,8 @@ def _numbers(world: World, operations: Operations) -> Numbers:
         commit=commit,
         execute=execute,
         by_kind=by_kind,
-        fast_share=operations.measured(window).fast_share,
+        fast_share=measured.fast_share,
+        retried=int(measured.is_retried.sum()),
         usage=usage_without_stragglers(world),
         facts=dict(sorted(world.facts.items())),
         elections=world.elections,

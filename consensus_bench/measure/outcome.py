@@ -63,6 +63,8 @@ class Numbers(msgspec.Struct, frozen=True):
     """By replica. Only the simulator measures them."""
     unelected_leaders: list[int] = []
     """If no election was reported and no fault injected, the replicas that consider themselves leader at the end."""
+    retried: int = 0
+    """How many measured operations their clients sent again."""
 
 
 class FaultImpact(msgspec.Struct, frozen=True):

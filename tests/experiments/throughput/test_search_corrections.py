@@ -206,10 +206,15 @@ def bursty(at_random, **settings):
     return Findings(planned(**ROUND | settings), result_of)
 
 
+def timing_out(rate, retried, commits=10_000, cpu=None):
+    found = probe(rate, cpu=cpu or rate / 100)
+    return replace(found, numbers=replace(found.numbers, commits=commits, retried=retried))
+
+
 @pytest.mark.parametrize("load_rates", ["auto", []])
 @pytest.mark.parametrize(
     "overloaded",
-    [lambda rate: probe(rate, cpu=0.98, p99_ms=10_007), lambda rate: probe(rate, 60, cpu=1)],
+    [lambda rate: timing_out(rate, 100, cpu=0.98), lambda rate: probe(rate, 60, cpu=1)],
     ids=["timeouts", "backlog"],
 )
 def test_a_maximum_that_random_arrivals_refute_is_lowered_with_or_without_a_sweep(overloaded, load_rates):
@@ -221,23 +226,20 @@ def test_a_maximum_that_random_arrivals_refute_is_lowered_with_or_without_a_swee
     assert len({run.key for run, _ in found.finished}) == len(found.finished)
 
 
-def test_timeouts_that_begin_far_below_the_paced_maximum_lower_it_that_far():
-    found = bursty(lambda rate: probe(rate, cpu=rate / 100, p99_ms=100 if rate < 20 else 10_007))
-    assert 18 <= found.capacity.ops < 20
-
-
-@pytest.mark.parametrize(("slowest_at_light_ms", "low", "high"), [(100, 18, 20), (10_007, 99, 101)])
-def test_rare_timeouts_count_only_if_a_light_load_has_none(slowest_at_light_ms, low, high):
-    def at_random(rate):
-        found = probe(rate, cpu=rate / 100)
-        tail = {"max_ms": slowest_at_light_ms} if rate < 20 else {"max_ms": 10_007, "p999_ms": 10_007}
-        return replace(found, numbers=replace(found.numbers, execute=replace(found.numbers.execute, **tail)))
-
-    assert low <= bursty(at_random).capacity.ops < high
-
-
-def test_timeouts_at_any_load_do_not_lower_the_maximum():
-    assert bursty(lambda rate: probe(rate, cpu=rate / 100, p99_ms=10_007)).capacity.ops == pytest.approx(100)
+@pytest.mark.parametrize(
+    ("at_light", "retried", "commits", "is_lowered"),
+    [
+        (0, 100, 10_000, True),
+        (0, 10, 10_000, True),
+        (0, 9, 3000, False),  # too few to tell
+        (0, 19, 20_000, False),  # under 0.1 %
+        (9, 100, 10_000, True),
+        (11, 100, 10_000, False),  # not the load's doing
+    ],
+)
+def test_timeouts_lower_the_maximum_to_the_load_at_which_they_begin(at_light, retried, commits, is_lowered):
+    found = bursty(lambda rate: timing_out(rate, at_light if rate < 20 else retried, commits))
+    assert found.capacity.ops == (pytest.approx(19, abs=1) if is_lowered else pytest.approx(100, abs=1))
 
 
 def test_the_sweep_reuses_the_run_that_confirms_the_maximum():
