@@ -1,18 +1,14 @@
 """Declares, merges and resolves the settings of an experiment.
 
-How a setting gets its value. api/scenarios.py drives steps 2 to 4:
+    file, flags, keywords -> Given -> Scenario -> Setup
 
-1. fields.py: a field of a ``Config``, such as ``Scenario``, declares the default. A kind may change it.
-2. A scenario file overrides that. ``migrations`` first converts it to the current format. chosen.py removes what a
-   command once chose by itself, if it must be chosen again.
-3. Flags or keywords override the file, once ``Config.stored`` has given them the same form. The result is ``Given``,
-   which command_line.py prints as the recorded command.
-4. The command chooses what is still open: ``Config.with_implied`` adds values such as the number of trials, and
-   run_lengths.py sizes the runs. ``Config.of`` validates the result.
-5. resolve.py: ``prepare`` turns it into a ``Setup``, with the sites, the leader and each protocol's options.
-6. lab/job.py saves the resolved values as scenario.toml, whose table ``chosen`` lists those that nobody gave.
+1. scenario.py declares the settings of a comparison and their defaults, in the terms of fields.py. failover.py,
+   throughput.py, elections.py, study.py and planning.py declare those of the other kinds.
+2. given.py merges a file, which scenario_file.py reads, with the flags or keywords. ``Given`` has only what the user
+   stated. api/scenarios.py drives this step.
+3. choices.py completes it to a ``Scenario``: it chooses the load, and run_lengths.py sizes the runs.
+4. resolve.py makes that a ``Setup``, with the sites, the leader and each protocol's options.
 
-scenario.py declares the settings of a comparison, and failover.py, throughput.py, elections.py, study.py and
-planning.py those of the other kinds. choices.py chooses the load and the lengths that a user leaves open. For ``plan``,
-placement.py searches for the sites of the replicas.
+command_line.py prints ``Given`` as the recorded command, and scenario_file.py saves it with the resolved values. For
+``plan``, placement.py searches for the sites of the replicas.
 """

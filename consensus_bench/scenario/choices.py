@@ -5,21 +5,26 @@ The choices follow from the scenario alone. A command and a study's row with the
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any, NamedTuple, TypeVar
+import math
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from consensus_bench.inputs.latency.loading import load_topology
-from consensus_bench.scenario.default_rate import default_rate
+from consensus_bench.contract import ConfigError
+from consensus_bench.measure.metrics.latency import NS_PER_S
+from consensus_bench.measure.rates import leader_capacity
 from consensus_bench.scenario.given import Given, merged
-from consensus_bench.scenario.quiet_sites import operations_for_limits, samples_for_quiet_sites
-from consensus_bench.scenario.resolve import Outline, outline_of
-from consensus_bench.scenario.run_lengths import chosen_lengths
+from consensus_bench.scenario.resolve import Outline, Setup, outline_of, prepare
+from consensus_bench.scenario.run_lengths import chosen_lengths, operations_for_limits, samples_for_quiet_sites
 from consensus_bench.scenario.scenario import Scenario
-from consensus_bench.topology import Topology
+from consensus_bench.simulation.faults.parsing import fault_line
 
 _S = TypeVar("_S", bound=Scenario)
+
+RATES: Final = (400.0, 100.0, 25.0, 6.0, 1.5, 0.4)
+"""Few steps, so that a small change of the machines or values seldom changes the rate."""
+UTILIZATION: Final = 0.3
 
 
 class Choices(NamedTuple):
@@ -30,27 +35,43 @@ class Choices(NamedTuple):
     """What limits raise further."""
 
 
+def set_up(kind: type[Scenario], given: Given, where: str = "") -> Setup:
+    """Complete and resolve the ``given`` settings. ``where`` prefixes error messages."""
+    scenario, outline = _completed(kind, given, where)
+    try:
+        return prepare(scenario, where, cluster=outline.cluster)
+    except ConfigError as error:  # quote each fault as it was typed, without the defaults that it has gained
+        for typed, fault in zip(given.values.get("faults", ()), scenario.faults, strict=False):
+            if isinstance(typed, str):
+                error.args = (str(error).replace(f"'{fault_line(fault)}'", f"'{typed}'"),)
+        raise
+
+
 def completed(kind: type[_S], given: Given, where: str = "") -> _S:
-    """Return the scenario that a command runs with the ``given`` settings."""
+    """Return the scenario that a command runs with the ``given`` settings, before it is resolved."""
+    return _completed(kind, given, where)[0]
+
+
+def _completed(kind: type[_S], given: Given, where: str) -> tuple[_S, Outline]:
     stated = kind.with_implied(given.settings)
-    usual, for_limits = choices(kind.of(stated, where), given.settings, where)
+    draft = kind.of(stated, where)
+    outline = outline_of(draft, where)
+    usual, for_limits = choices(draft, given.settings, outline)
     scenario = kind.of(merged(stated, usual | for_limits), where)
     if scenario.limits and scenario.separate_faults and given.values.keys().isdisjoint(("seed", "seeds")):
         for_limits["seeds"] = len(scenario.seeds)  # a limit gets all trials
-    return replace(scenario, given=replace(given, for_limits=for_limits))
+    return replace(scenario, given=replace(given, for_limits=for_limits)), outline
 
 
 def with_default_load(kind: type[Scenario], given: Mapping[str, Any], where: str = "") -> dict[str, Any]:
     """Add only the default rate to the ``given`` settings, for runs whose lengths follow other rules."""
-    usual, _ = choices(kind.of(given, where), given, where)
+    scenario = kind.of(given, where)
+    usual, _ = choices(scenario, given, outline_of(scenario, where))
     return merged(given, {"workload": usual["workload"]}) if "workload" in usual else dict(given)
 
 
-def choices(
-    scenario: Scenario, given: Mapping[str, Any], where: str = "", load: Callable[..., Topology] = load_topology
-) -> Choices:
-    """Choose the settings of ``scenario`` that are not ``given``. ``where`` prefixes error messages."""
-    outline = outline_of(scenario, where, load)
+def choices(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> Choices:
+    """Choose the settings of ``scenario`` that are not ``given``."""
     usual: dict[str, Any] = {}
     if not scenario.states_load(given):
         rate = default_rate(outline, scenario.workload.size, scenario.highest_default_rate)
@@ -67,3 +88,24 @@ def _sizes(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> di
     if "least_samples" in given:
         return lengths
     return lengths | samples_for_quiet_sites(scenario, outline, lengths)
+
+
+def default_rate(cluster: Outline | Setup, size: int, highest: float) -> float:
+    """Return the highest of ``RATES``, up to ``highest``, that leaves a plain leader far from saturation.
+
+    It depends only on the workload and the machines. A rate that followed the protocols would give a slower protocol an
+    easier test, and let a third protocol change the winner between two others.
+    """
+    easy = min(highest, UTILIZATION * plain_capacity(cluster, size))
+    return next((rate for rate in RATES if rate <= easy), RATES[-1])
+
+
+def plain_capacity(cluster: Outline | Setup, size: int) -> float:
+    """Return the ops/s with values of ``size`` that the slowest machine sustains as a leader, within its TCP window."""
+    machines = [cluster.profile.at(site) for site in cluster.sites]
+    capacities = [leader_capacity(machine, len(machines), size) for machine in machines]
+
+    rtt_s = 2 * max(map(max, cluster.geography.one_way_ns)) / NS_PER_S
+    if size and rtt_s:
+        capacities += [machine.window_bytes() / (size * rtt_s) for machine in machines]
+    return min(capacity or math.inf for capacity in capacities)

@@ -200,6 +200,16 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         """The default ``duration`` if the workload is a trace. A trial replays only the beginning of a long trace."""
         return min(self.duration, trace_end_s(self.workload, self.warmup))
 
+    def finished(self, setup: Setup) -> Setup:
+        """Resolve and check the background faults and the reroutes."""
+        from consensus_bench.scenario.roles import check_transfers  # the help of several commands needs this module
+
+        background = resolve_site_names(self.background, setup.topology)
+        check_faults(background, setup.sites, setup.client_sites, self.duration)
+        check_transfers(background, setup.topology, setup.sites, setup.roles)
+        reroute_pairs(setup, self)
+        return replace(setup, scenario=replace(self, background=background))
+
     def validate(self) -> None:
         """Raise ``ConfigError`` for invalid settings."""
         super().validate()
@@ -260,26 +270,11 @@ def _seconds(value: float) -> str:
 
 
 def prepare_failover(data: Mapping[str, Any], where: str = "") -> Setup:
-    """Like ``resolve_failover``, from plain data."""
-    return resolve_failover(make_failover(data, where), where)
-
-
-def resolve_failover(given: Failover, where: str = "") -> Setup:
-    """Resolve and validate a failover scenario. Raises ``ConfigError`` for invalid settings."""
+    """Resolve a failover scenario from plain data."""
     # Imported late, because it loads the simulator and the help of several commands needs this module.
     from consensus_bench.scenario.resolve import prepare
-    from consensus_bench.scenario.roles import check_transfers
 
-    setup = prepare(given, where)
-    scenario = setup.scenario
-    assert isinstance(scenario, Failover)
-    background = resolve_site_names(scenario.background, setup.topology)
-    scenario = replace(scenario, background=background)
-    setup = replace(setup, scenario=scenario)
-    check_faults(scenario.background, setup.sites, setup.client_sites, scenario.duration)
-    check_transfers(scenario.background, setup.topology, setup.sites, setup.roles)
-    reroute_pairs(setup, scenario)
-    return setup
+    return prepare(make_failover(data, where), where)
 
 
 def reroute_pairs(setup: Setup, scenario: Failover) -> tuple[tuple[int, int], ...]:

@@ -13,15 +13,18 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from consensus_bench.contract import Replica
-from consensus_bench.contract.registry import display_name, find_protocol, split_entry, with_labels
+from consensus_bench.contract.registry import GROUPED, display_name, find_protocol, split_entry, with_labels
 from consensus_bench.migrations.defaults import OF_CLASS
-from consensus_bench.scenario.system_presets import PRESETS, options_under_load
 
 OptionTables: TypeAlias = Mapping[str, Mapping[str, Any]]
 """Protocol name or label -> option -> value."""
 
 _SET_BY_ELECTIONS: Final = ("election_timeout_ms", "heartbeat_ms", "pre_vote", "check_quorum")
 """An election study sets these protocol options itself, so their defaults are not recorded."""
+
+_UNDER_LOAD: Final[dict[str, dict[str, Any]]] = {"raft-etcd": {"batch_size": 100}, "raft-hashicorp": {}}
+"""The preset matches etcd's benchmarks only with batching, but its latency and messages at light load only without."""
+PRESETS: Final = tuple(_UNDER_LOAD)
 
 
 def default_values(protocol: type[Replica]) -> dict[str, Any]:
@@ -139,3 +142,13 @@ def _recorded(label: str, protocol: type[Replica], defaults: OptionTables) -> di
 def _unset(table: Mapping[str, Any], label: str, options: OptionTables) -> dict[str, Any]:
     given = {*options.get("*", ()), *options.get(label, ())}
     return {name: value for name, value in table.items() if name not in given}
+
+
+def imitates_system(protocol: str) -> bool:
+    """Whether ``protocol`` stands for a system, which offers no choice of batching or thrifty quorums."""
+    return protocol.removesuffix(GROUPED) in _UNDER_LOAD
+
+
+def options_under_load(protocol: str) -> dict[str, Any]:
+    """Return the options that throughput searches and estimates use, unless the user sets them."""
+    return _UNDER_LOAD.get(protocol.removesuffix(GROUPED), {})

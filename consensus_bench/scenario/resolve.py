@@ -40,7 +40,6 @@ from consensus_bench.scenario.fault_support import (
     check_admin_commands,
     unsupported_faults,
 )
-from consensus_bench.scenario.groups import with_groups
 from consensus_bench.scenario.memory_limit import check_size
 from consensus_bench.scenario.profile_tables import at_replicas
 from consensus_bench.scenario.roles import (
@@ -51,8 +50,7 @@ from consensus_bench.scenario.roles import (
     role_options,
     roles_in,
 )
-from consensus_bench.scenario.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario
-from consensus_bench.scenario.site_loads import site_loads
+from consensus_bench.scenario.scenario import DEFAULT_SITES, MIN_REPLICAS, Scenario, site_loads
 from consensus_bench.simulation.faults import AnyFault
 from consensus_bench.simulation.faults.site_names import resolve_site_names
 from consensus_bench.simulation.faults.validation import check_faults
@@ -60,7 +58,7 @@ from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.network import Geography, Jitter, parse_jitter
 from consensus_bench.simulation.process_loading import find_process
 from consensus_bench.simulation.profiles import Profile, find_profile
-from consensus_bench.simulation.workload import Workload
+from consensus_bench.simulation.workload import OPEN_LOOP_PRIVATE_KEYS, Workload
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import NO_ROLES, Roles, Route, best_leader, majority
 from consensus_bench.topology.deployment import join_names, resolve_sites, share_entry, split_share
@@ -151,16 +149,37 @@ class Setup(msgspec.Struct, frozen=True):
         return Layout(self.geography, entry.all_options(len(self.sites)), self.for_protocol(entry.label).first_leader)
 
 
+class Cluster(NamedTuple):
+    """Where a scenario's replicas and clients are, and which protocols they run. It needs no chosen value."""
+
+    topology: Topology
+    """The whole table."""
+    selected: Topology
+    """Only its replica and client sites."""
+    protocols: tuple[str, ...]
+    """As in the scenario, but with their labels."""
+    sites: tuple[str, ...]
+    client_sites: tuple[str, ...]
+    shares: tuple[float, ...]
+    entries: tuple[ProtocolEntry, ...]
+    named_roles: Roles
+    """The roles that the scenario itself gives."""
+    roles: Roles
+    """Those, and the roles that any protocol's options give."""
+
+
 class Outline(NamedTuple):
     """The parts of a ``Setup`` from which a command chooses its load and lengths. They need neither."""
 
-    sites: tuple[str, ...]
-    shares: tuple[float, ...]
+    cluster: Cluster
     geography: Geography
     """It has no jitter, and its quiet sites have the highest load to which they can be raised."""
     profile: Profile
-    entries: tuple[ProtocolEntry, ...]
     replay: Replay | None
+
+    @property
+    def sites(self) -> tuple[str, ...]:
+        return self.cluster.sites
 
     def workload_of(self, scenario: Scenario) -> Workload:
         """The scenario's workload, with the mix of operations and the rate of any trace."""
@@ -171,20 +190,7 @@ class Outline(NamedTuple):
 
     def options(self) -> list[Options]:
         """All options of each protocol."""
-        return [entry.all_options(len(self.sites)) for entry in self.entries]
-
-
-class _Cluster(NamedTuple):
-    """Where a scenario's replicas and clients are, and which protocols they run."""
-
-    sites: tuple[str, ...]
-    client_sites: tuple[str, ...]
-    shares: tuple[float, ...]
-    entries: tuple[ProtocolEntry, ...]
-    named_roles: Roles
-    """The roles that the scenario itself gives."""
-    roles: Roles
-    """Those, and the roles that any protocol's options give."""
+        return [entry.all_options(len(self.sites)) for entry in self.cluster.entries]
 
 
 class _Needs(NamedTuple):
@@ -205,12 +211,22 @@ class _Leaders(NamedTuple):
     """As ``Setup.own_leaders``."""
 
 
-def prepare(scenario: Scenario, where: str = "", load: Callable[..., Topology] = load_topology) -> Setup:
-    """Resolve ``scenario``, loading its topology with ``load``. ``where`` is the prefix of any ``ConfigError``."""
+def prepare(
+    scenario: Scenario, where: str = "", load: Callable[..., Topology] = load_topology, cluster: Cluster | None = None
+) -> Setup:
+    """Resolve ``scenario``, loading its topology with ``load``. ``where`` is the prefix of any ``ConfigError``.
+
+    ``cluster`` is that of the scenario, if its ``Outline`` has been made.
+    """
+    with _prefixed(where), kept_warnings() as warnings:
+        setup = _prepare(scenario, cluster or cluster_of(scenario, topology_of(scenario, load)))
+    return setup.scenario.finished(msgspec.structs.replace(setup, warnings=tuple(warnings)))
+
+
+@contextmanager
+def _prefixed(where: str) -> Iterator[None]:
     try:
-        with kept_warnings() as warnings:
-            setup = _prepare(scenario, load)
-        return msgspec.structs.replace(setup, warnings=tuple(warnings))
+        yield
     except ConfigError as error:
         raise ConfigError(f"{where}: {error}" if where else str(error)) from error
 
@@ -223,24 +239,12 @@ def topology_of(scenario: Scenario, load: Callable[..., Topology] = load_topolog
 
 def outline_of(scenario: Scenario, where: str = "", load: Callable[..., Topology] = load_topology) -> Outline:
     """Like ``prepare``, for an ``Outline``."""
-    try:
-        topology = topology_of(scenario, load)
-        scenario, cluster = _resolve_cluster(scenario, topology)
-        selected = topology.select(cluster.sites, cluster.client_sites)
-        geography = _geography(selected, scenario, cluster.sites, cluster.client_sites, parse_jitter("none"))
-        replay, loads = _traffic(msgspec.structs.replace(scenario, least_samples=None), cluster, topology)
-        profile = at_replicas(find_profile(scenario.profile), selected, cluster.sites)
-    except ConfigError as error:
-        raise ConfigError(f"{where}: {error}" if where else str(error)) from error
-
-    geography = msgspec.structs.replace(geography, loads=loads)
-    return Outline(cluster.sites, cluster.shares, geography, profile, cluster.entries, replay)
-
-
-def shares_by_site(scenario: Scenario, topology: Topology) -> dict[str, float]:
-    """Resolve only the client sites and their shares."""
-    _, cluster = _resolve_cluster(scenario, topology)
-    return dict(zip(cluster.client_sites, cluster.shares, strict=True))
+    with _prefixed(where):
+        cluster = cluster_of(scenario, topology_of(scenario, load))
+        geography = _geography(cluster, scenario, parse_jitter("none"))
+        replay, loads = _traffic(msgspec.structs.replace(scenario, least_samples=None), cluster)
+        profile = at_replicas(find_profile(scenario.profile), cluster.selected, cluster.sites)
+    return Outline(cluster, msgspec.structs.replace(geography, loads=loads), profile, replay)
 
 
 def _has_divisible_rate(workload: Workload) -> bool:
@@ -248,9 +252,9 @@ def _has_divisible_rate(workload: Workload) -> bool:
     return workload.rate > 0 and not (workload.keys == "trace" and trace_of(workload).sites)
 
 
-def _traffic(scenario: Scenario, cluster: _Cluster, topology: Topology) -> tuple[Replay | None, tuple[float, ...]]:
+def _traffic(scenario: Scenario, cluster: Cluster) -> tuple[Replay | None, tuple[float, ...]]:
     """Return the replay of any trace, and the loads of the client sites. Without shares, a trace's rows give them."""
-    selected = topology.select(cluster.sites, cluster.client_sites)
+    topology, selected = cluster.topology, cluster.selected
     if scenario.workload.equal_loads is True:
         return plan_replay(scenario, selected, cluster.client_sites, topology), ()
 
@@ -281,21 +285,20 @@ def _warn_of_options(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> No
             warn_once(warning)
 
 
-def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
-    topology = topology_of(scenario, load)
-    scenario, cluster = _resolve_cluster(scenario, topology)
+def _prepare(scenario: Scenario, cluster: Cluster) -> Setup:
+    scenario = msgspec.structs.replace(scenario, protocols=cluster.protocols)
+    topology, selected = cluster.topology, cluster.selected
     sites = cluster.sites
     client_sites = cluster.client_sites
     entries = cluster.entries
 
     jitter = parse_jitter(scenario.jitter)
-    selected = topology.select(sites, client_sites)
-    geography = _geography(selected, scenario, sites, client_sites, jitter)
+    geography = _geography(cluster, scenario, jitter)
     geography = msgspec.structs.replace(geography, witnesses=cluster.roles.witnesses, learners=cluster.roles.learners)
     group_options = [entry.all_options(len(sites)) for entry in entries if has_groups(entry.spec)]
-    scenario, geography = with_groups(scenario, geography, group_options)
+    scenario, geography = _with_groups(scenario, geography, group_options)
 
-    replay, loads = _traffic(scenario, cluster, topology)
+    replay, loads = _traffic(scenario, cluster)
     geography = msgspec.structs.replace(geography, loads=loads)
     workload = replay.workload if replay else scenario.workload
     check_size(msgspec.structs.replace(scenario, workload=workload), geography)
@@ -333,8 +336,8 @@ def _prepare(scenario: Scenario, load: Callable[..., Topology]) -> Setup:
     )
 
 
-def _resolve_cluster(scenario: Scenario, topology: Topology) -> tuple[Scenario, _Cluster]:
-    """Resolve the sites, protocols and roles. The scenario is returned with its protocols labelled."""
+def cluster_of(scenario: Scenario, topology: Topology) -> Cluster:
+    """Resolve the sites, protocols and roles."""
     replica_names = scenario.sites or default_sites(topology)
     named_clients = [split_share(site, topology) for site in join_names(topology, scenario.client_sites)]
     clients = named_clients or trace_sites(scenario.workload, topology)
@@ -354,7 +357,8 @@ def _resolve_cluster(scenario: Scenario, topology: Topology) -> tuple[Scenario, 
         serving_sites = tuple(sites[replica] for replica in roles.serving(range(size)))
         client_sites = default_client_sites(scenario.workload, serving_sites)
     shares = _client_shares(topology, replica_names, clients) or (1.0,) * len(client_sites)
-    return scenario, _Cluster(sites, client_sites, shares, entries, named_roles, roles)
+    selected = topology.select(sites, client_sites)
+    return Cluster(topology, selected, scenario.protocols, sites, client_sites, shares, entries, named_roles, roles)
 
 
 def _client_shares(
@@ -373,7 +377,7 @@ def _with_tie_order(geography: Geography, leader: int | None) -> Geography:
     return msgspec.structs.replace(geography, tie_order=geography.sites().tie_order(leader))
 
 
-def _nominal_leader(scenario: Scenario, cluster: _Cluster, geography: Geography, leaders: _Leaders) -> int:
+def _nominal_leader(scenario: Scenario, cluster: Cluster, geography: Geography, leaders: _Leaders) -> int:
     """If an election picks the first leader, the best one stands for it in ties and in a leaderless protocol."""
     if leaders.first is not None:
         return leaders.first
@@ -381,7 +385,7 @@ def _nominal_leader(scenario: Scenario, cluster: _Cluster, geography: Geography,
 
 
 def _choose_leaders(
-    scenario: Scenario, cluster: _Cluster, geography: Geography, topology: Topology, reads: float
+    scenario: Scenario, cluster: Cluster, geography: Geography, topology: Topology, reads: float
 ) -> _Leaders:
     sites = cluster.sites
     protocol_roles = [entry.initial_roles(len(sites)) for entry in cluster.entries]
@@ -424,7 +428,7 @@ def _needs(entry: ProtocolEntry, size: int, reads: float) -> _Needs:
     return _Needs(0 if quorum == majority(voters) else quorum, lease_reads)
 
 
-def _resolve_faults(scenario: Scenario, cluster: _Cluster, topology: Topology) -> tuple[AnyFault, ...]:
+def _resolve_faults(scenario: Scenario, cluster: Cluster, topology: Topology) -> tuple[AnyFault, ...]:
     """Check the faults and the nemesis, and return the faults with the topology's site names."""
     faults = resolve_site_names(scenario.faults, topology)
     if scenario.separate_faults:
@@ -443,7 +447,7 @@ def _resolve_faults(scenario: Scenario, cluster: _Cluster, topology: Topology) -
 
 
 def _resolved_scenario(
-    scenario: Scenario, topology: Topology, cluster: _Cluster, faults: tuple[AnyFault, ...]
+    scenario: Scenario, topology: Topology, cluster: Cluster, faults: tuple[AnyFault, ...]
 ) -> Scenario:
     """Store the resolved values, so that repeating the scenario does not depend on defaults."""
     sites = cluster.sites
@@ -485,9 +489,8 @@ def default_sites(topology: Topology) -> tuple[str, ...]:
     )
 
 
-def _geography(
-    topology: Topology, scenario: Scenario, sites: tuple[str, ...], client_sites: tuple[str, ...], jitter: Jitter
-) -> Geography:
+def _geography(cluster: Cluster, scenario: Scenario, jitter: Jitter) -> Geography:
+    topology, sites, client_sites = cluster.selected, cluster.sites, cluster.client_sites
     places = topology.sites
     spread = _empirical_spread(topology) if jitter.kind == "empirical" else ()
     measured = topology.measured_delays_ns()
@@ -576,3 +579,31 @@ def best_replica(
         delays, places, geography.clients, shares, route, roles.at(places), size, lease_reads, names
     )
     return places.index(place), mean_ms
+
+
+def _with_groups(scenario: Scenario, geography: Geography, grouped: Sequence[Any]) -> tuple[Scenario, Geography]:
+    """Check the options of the protocols with groups, and give all protocols the keys and faults that suit those.
+
+    One private key would tie a closed-loop client to one group. The clients of nearby groups would then complete more
+    operations, and bias the mean. A nemesis must leave every group a majority.
+    """
+    if grouped and (geography.witnesses or geography.learners):
+        raise ConfigError("witnesses and learners cannot be combined with groups")
+    for options in grouped:
+        Layout(geography, options, None)  # raises ConfigError if the groups cannot be placed
+
+    workload = scenario.workload
+    if workload.locality is not msgspec.UNSET and 0 < workload.locality <= 1:
+        given = f"{workload.locality:g}"
+        meant = f"{100 * workload.locality:g}"
+        warn_once(f"--locality is a percentage, so {given} means {given} %; for {meant} %, write --locality {meant}")
+
+    is_pinned = workload.keys == "conflict" and workload.private_keys is msgspec.UNSET
+    if is_pinned and workload.locality is msgspec.UNSET and any(options.groups > 1 for options in grouped):
+        workload = msgspec.structs.replace(workload, private_keys=OPEN_LOOP_PRIVATE_KEYS)
+        scenario = msgspec.structs.replace(scenario, workload=workload)
+
+    if scenario.nemesis is not None:
+        smallest = min((options.group_size for options in grouped if options.group_size), default=0)
+        geography = msgspec.structs.replace(geography, group_size=smallest)
+    return scenario, geography

@@ -1,20 +1,27 @@
-"""Sets the length of a run from its scenario alone (docs/scenarios.md#run-lengths).
+"""Sets the lengths of runs and the samples of quiet sites, from the scenario alone (docs/scenarios.md#run-lengths).
 
 A comparison is measured until it has its samples. If a fault, a trace or the user fixes its length, it gets more seeds
-instead. The chosen lengths are ordinary settings, so a saved scenario states them.
+instead.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
+
+from msgspec.structs import replace
 
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import has_groups
+from consensus_bench.inputs.tabular.numbers import float_or_nan
+from consensus_bench.measure.limits import Limit, parse_limits, samples_for
+from consensus_bench.measure.metrics.by_kind import split_kind
+from consensus_bench.measure.metrics.by_site import METRICS_BY_SITE, SAMPLES_PER_RUN
+from consensus_bench.measure.metrics.staleness import STALENESS_METRICS
 from consensus_bench.measure.rates import expected_site_rates, leader_capacity, longest_round_s
 from consensus_bench.scenario.resolve import Outline
-from consensus_bench.scenario.scenario import DEFAULT_SEEDS, MAX_DURATION_S, Scenario
+from consensus_bench.scenario.scenario import DEFAULT_SEEDS, MAX_DURATION_S, Scenario, site_loads
 from consensus_bench.simulation.faults.kinds import Partition, StallingDisk
 from consensus_bench.simulation.faults.parsing import parse_faults
 
@@ -43,6 +50,11 @@ _SHORT_TRIAL: Final = {**_EARLY_FAULT, "settle": 1.0}
 _BEFORE_FAULT: Final = 20
 """The operations that give a trial its latency before the fault."""
 _LATEST_FAULT_S: Final = 60
+
+_DEVIATIONS: Final = 4
+"""A count of random arrivals is taken to lie within this many standard deviations of its mean."""
+_FEWEST_FOR_LIMIT: Final = 10
+"""A limit that needs a single sample must not depend on luck."""
 
 
 def chosen_lengths(
@@ -134,7 +146,7 @@ def _quietest(site_rates: list[float]) -> float:
 
 def _heartbeat_rate(outline: Outline) -> float:
     """Return the heartbeats per second of the protocol with the most groups. Each costs about an operation."""
-    grouped = [entry.all_options(len(outline.sites)) for entry in outline.entries if has_groups(entry.spec)]
+    grouped = [entry.all_options(len(outline.sites)) for entry in outline.cluster.entries if has_groups(entry.spec)]
     return max((option_value(each, "groups", 1) * 1000 / each.heartbeat_ms for each in grouped), default=0.0)
 
 
@@ -177,3 +189,44 @@ def _trial_lengths(scenario: Scenario, given: Mapping[str, Any], outline: Outlin
         return dict(_SHORT_TRIAL)
     ends_early = all(fault.stops or isinstance(fault, StallingDisk | Partition) for fault in scenario.faults)
     return dict(_EARLY_FAULT) if ends_early else {}
+
+
+# The samples for limits and for quiet sites.
+
+
+def operations_for_limits(scenario: Scenario, outline: Outline) -> float:
+    """Return the operations that each site needs, from all seeds together, to decide every limit."""
+    reads = outline.workload_of(scenario).reads
+    needed = [0.0]
+    for limit in _limits_on_sites(scenario.limits):
+        if share := _counted_share(limit, reads):
+            samples = max(_FEWEST_FOR_LIMIT, samples_for(limit, {}))
+            needed.append((samples + _DEVIATIONS * math.sqrt(samples)) / share)
+    return max(needed)
+
+
+def samples_for_quiet_sites(scenario: Scenario, outline: Outline, lengths: Mapping[str, Any]) -> dict[str, float]:
+    """Return ``least_samples``, if a site has so tiny a share that it matters in runs of the chosen ``lengths``."""
+    if "least_samples" in scenario.unused or scenario.workload.equal_loads is True:
+        return {}
+    sized = replace(scenario, least_samples=SAMPLES_PER_RUN, duration=lengths.get("duration", scenario.duration))
+    if sized.site_loads(outline.cluster.shares) == site_loads(outline.cluster.shares):
+        return {}
+
+    per_run = math.ceil(operations_for_limits(scenario, outline) / lengths.get("seeds", len(scenario.seeds)))
+    return {"least_samples": float(max(SAMPLES_PER_RUN, per_run))}
+
+
+def _counted_share(limit: Limit, reads: float) -> float:
+    """Return the share of the operations that are samples for ``limit``."""
+    kind = "read" if limit.measure in STALENESS_METRICS else split_kind(limit.measure)[0]
+    return {"read": reads, "write": 1 - reads, "": 1}[kind]
+
+
+def _limits_on_sites(lines: Iterable[str]) -> Iterable[Limit]:
+    """Invalid limits are left for the command to report."""
+    for line in lines:
+        name, _, value = line.partition("=")
+        protocol, _, measure = name.strip().rpartition(".")
+        if measure in METRICS_BY_SITE and not math.isnan(float_or_nan(value)):
+            yield from parse_limits([line], [measure], [protocol])

@@ -9,7 +9,8 @@ import math
 import re
 from collections.abc import Callable, Collection, Mapping
 from functools import cache
-from typing import Annotated, Any, ClassVar, Final, Literal, Self, TypeAlias, TypeVar, get_type_hints
+from statistics import fmean
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Literal, Self, TypeAlias, TypeVar, get_type_hints
 
 import msgspec
 from msgspec.structs import replace
@@ -30,7 +31,6 @@ from consensus_bench.scenario.given import Given, expand_shorthands, in_current_
 from consensus_bench.scenario.option_defaults import recorded_options
 from consensus_bench.scenario.profile_tables import parse_profile, resolved
 from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
-from consensus_bench.scenario.site_loads import site_loads
 from consensus_bench.scenario.site_timeouts import flattened
 from consensus_bench.scenario.trial_length import ends_after_retry_s, extra_s, first_election_s
 from consensus_bench.simulation.faults import AnyFault, Nemesis
@@ -42,6 +42,9 @@ from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
 from consensus_bench.topology.deployment import abbreviate_zones, saved_share
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 from consensus_bench.topology.table_format import TableFormat
+
+if TYPE_CHECKING:
+    from consensus_bench.scenario.resolve import Setup
 
 DEFAULT_SITES: Final = ("us-east-1", "us-west-2", "eu-west-1", "ap-northeast-1", "ap-southeast-1")
 DEFAULT_SEEDS: Final = 3
@@ -65,6 +68,9 @@ Levels: TypeAlias = tuple[float, ...] | Literal["auto"]
 _NO_SWEEPS: Final = "a study has no sweeps"
 _TIMEOUTS: Final = ("election_timeout_ms", "heartbeat_ms")
 FAULT_TYPES: Final = "Sequence[str | AnyFault | Mapping[str, Any]]"
+
+_LEAST_LOAD: Final = 0.1
+"""To give a quiet site samples, its share is raised to at most this multiple of the mean. Its weight stays exact."""
 
 
 def _parse_kinds(_name: str, text: str) -> list[str]:
@@ -384,6 +390,10 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
             )
         return end_s
 
+    def finished(self, setup: Setup) -> Setup:
+        """Complete the ``setup`` of this scenario with what only its kind has."""
+        return setup
+
     def validate(self) -> None:
         """Raise ``ConfigError`` if a number is out of range or the name is invalid."""
         if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9._-]*", self.name):
@@ -508,3 +518,18 @@ def _parse_fields(values: dict[str, Any]) -> None:
     for key in ("load_rates", "conflict_levels"):
         if key in values and values[key] != "auto":
             values[key] = _given_levels(key, values[key])
+
+
+def site_loads(shares: Collection[float], enough: float = math.inf) -> tuple[float, ...]:
+    """Return each site's rate as a multiple of the mean, or nothing if the ``shares`` are equal.
+
+    ``enough`` is the fraction of all operations that gives a site its samples.
+    """
+    if len(set(shares)) < 2:
+        return ()
+
+    highest = _LEAST_LOAD * fmean(shares)
+    least = min(highest, enough * sum(max(share, highest) for share in shares))
+    raised = [max(share, least) for share in shares]
+    mean = fmean(raised)
+    return tuple(share / mean for share in raised)

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal, InvalidOperation
 from functools import cache
-from itertools import repeat
+from itertools import cycle, islice, repeat
 from random import Random
 from typing import Any, Final, TypeAlias
 
@@ -18,22 +18,22 @@ from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.inputs.workloads.sizes import parse_size
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.migrations.removed import removal
-from consensus_bench.scenario.failover import Failover, is_failover, resolve_failover
+from consensus_bench.scenario.failover import Failover, is_failover
 from consensus_bench.scenario.fault_keys import fault_keys, varied_faults
 from consensus_bench.scenario.fields import Config
 from consensus_bench.scenario.flag_values import split_target
 from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.profile_tables import NUMBER_KEYS, rebased
-from consensus_bench.scenario.replica_counts import sites_for
-from consensus_bench.scenario.resolve import Setup, prepare, topology_of
-from consensus_bench.scenario.scenario import FAULT_TYPES, Scenario
+from consensus_bench.scenario.resolve import Setup, cluster_of, default_sites, prepare, topology_of
+from consensus_bench.scenario.scenario import DEFAULT_SITES, FAULT_TYPES, MIN_REPLICAS, Scenario
 from consensus_bench.scenario.site_timeouts import BY_SITE
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
-from consensus_bench.scenario.varied_shares import site_of_share, with_share
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.parsing import SHORT
 from consensus_bench.topology import Topology
+from consensus_bench.topology.deployment import matching_sites, resolve_sites, share_entry
+from consensus_bench.topology.matrix import split_zone
 
 Value: TypeAlias = int | float | str
 Point: TypeAlias = dict[str, Value]
@@ -43,6 +43,12 @@ MAX_POINTS: Final = 100_000
 NO_SWEEPS: Final = {"load_rates": (), "conflict_levels": ()}
 _COMMA_OPTIONS: Final = ("kinds", "backoff_ms")
 """Options whose values contain commas. ``--vary`` separates such values with semicolons: "150,300;500,1000"."""
+
+FURTHER_SITES: Final = ("eu-central-1", "us-east-2", "ap-south-1", "us-west-1")
+"""The sites of replicas six to nine. The first five are at ``DEFAULT_SITES``."""
+MAX_REPLICAS: Final = 99
+
+_SHARE: Final = "share."
 
 
 def parse_vary(given: Any) -> dict[str, tuple[Value, ...]]:
@@ -226,10 +232,7 @@ def setups(
     """
     load = cache(load_topology)
     for point, _, scenario, error_prefix in scenarios_at(data, points, where, make, load, chosen):
-        if isinstance(scenario, Failover):
-            yield point, resolve_failover(scenario, error_prefix)
-        else:
-            yield point, prepare(scenario, error_prefix, load)
+        yield point, prepare(scenario, error_prefix, load)
 
 
 def scenarios_at(
@@ -331,3 +334,39 @@ def _change(key: str, value: Value, kind: type[Config]) -> dict[str, Any]:
     if setting.repeated:
         return kind.stored({key: [] if text == "none" else [text] if _has_commas(key) else text.split(",")})
     return kind.stored({key: text if setting.parse else value})
+
+
+def sites_for(count: object, topology: Topology, given: Sequence[str]) -> list[str]:
+    """Return the first ``count`` of the ``given`` or default sites.
+
+    If there are too few, add replicas in further availability zones, round-robin over the regions.
+    """
+    if type(count) is not int or not MIN_REPLICAS <= count <= MAX_REPLICAS:
+        raise ConfigError(f"vary replicas: {count} is not a whole number between {MIN_REPLICAS} and {MAX_REPLICAS}")
+    sites = resolve_sites(topology, given)[0] if given else default_sites(topology)
+    if not given and sites == DEFAULT_SITES:
+        sites += tuple(site for site in FURTHER_SITES if site in topology.sites)
+    regions = dict.fromkeys(site if site in topology.sites else split_zone(site)[0] for site in sites)
+    return [*sites[:count], *islice(cycle(regions), max(0, count - len(sites)))]
+
+
+def site_of_share(key: str) -> str:
+    """Return the site whose share ``key`` varies, or "" for any other key."""
+    return key.removeprefix(_SHARE) if key.startswith(_SHARE) else ""
+
+
+def with_share(scenario: Scenario, topology: Topology, key: str, percent: float | str) -> list[str]:
+    """Return the client sites with ``percent`` for the site of ``key``. The others keep their proportions."""
+    if isinstance(percent, str | bool) or not 0 < percent < 100:
+        raise ConfigError(f"vary {key}: {percent} must be a number above 0 and below 100, such as 80 for 80 %")
+
+    cluster = cluster_of(scenario, topology)
+    shares = dict(zip(cluster.client_sites, cluster.shares, strict=True))
+    named = matching_sites(topology.submatrix(shares), site_of_share(key), [*shares])
+    if not 0 < len(named) < len(shares):
+        raise ConfigError(f"vary {key}: name one of several client sites; they are {', '.join(shares)}")
+
+    own = sum(shares[site] for site in named)
+    rest = sum(share for site, share in shares.items() if site not in named)
+    factors = {site: percent / own if site in named else (100 - percent) / rest for site in shares}
+    return [share_entry(topology, site, share * factors[site]) for site, share in shares.items()]

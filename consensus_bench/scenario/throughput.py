@@ -73,7 +73,13 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
 
     @classmethod
     def from_file(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:
-        return from_file(data)
+        """A file without a ``kind`` is a comparison, whose rate and ``_COMPARE_ONLY_KEYS`` are ignored."""
+        if "kind" in data:
+            return dict(data)
+        kept = {key: value for key, value in data.items() if key not in _COMPARE_ONLY_KEYS}
+        if isinstance(kept.get("workload"), Mapping):
+            kept["workload"] = {**kept["workload"], "rate": 0}
+        return kept
 
     @classmethod
     def from_values(cls, values: dict[str, Any]) -> Self:
@@ -114,17 +120,6 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
                 raise ConfigError(f"slo: unknown metric '{name}'{did_you_mean(name, SLO_MEASURES)}")
             if not 0 < target < math.inf:
                 raise ConfigError(f"slo: {name} = {target:g}: must be a positive number of milliseconds")
-
-
-def from_file(data: Mapping[str, Any]) -> dict[str, Any]:
-    """Adapt a scenario file to ``throughput``. If the file has no ``kind``, it is a ``compare`` scenario, and its
-    workload rate and the settings in ``_COMPARE_ONLY_KEYS`` are ignored."""
-    if "kind" in data:
-        return dict(data)
-    kept = {key: value for key, value in data.items() if key not in _COMPARE_ONLY_KEYS}
-    if isinstance(kept.get("workload"), Mapping):
-        kept["workload"] = {**kept["workload"], "rate": 0}
-    return kept
 
 
 def make_throughput(data: Mapping[str, Any], where: str = "") -> Throughput:

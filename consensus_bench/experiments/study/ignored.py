@@ -10,8 +10,7 @@ from consensus_bench.inputs.notices import print_note
 from consensus_bench.scenario.fields import table_at
 from consensus_bench.scenario.ignored import not_used_by
 from consensus_bench.scenario.study import StudyOptions
-from consensus_bench.scenario.study_grid import NO_SWEEPS, has_local_reads
-from consensus_bench.scenario.varied_shares import site_of_share
+from consensus_bench.scenario.study_grid import NO_SWEEPS, has_local_reads, site_of_share
 
 
 def ignored_in_study(

@@ -96,7 +96,8 @@ def test_a_saved_scenario_starts_with_what_was_given(tmp_path):
     top, _, _ = file.read_text().partition("[resolved]")
     assert tomllib.loads(top) == {"version": SCENARIO_VERSION, "sites": ["Paris:3"], "seeds": 2}
     resolved = tomllib.loads(file.read_text())["resolved"]
-    assert {"options": {}, **resolved} == {**scenario.identity(), "checksums": ANY}
+    assert {"options": {}, **resolved} == {**scenario.identity(), "profile": ANY, "checksums": ANY}
+    assert resolved["profile"]["fsync_ms"] == 1
 
 
 @pytest.mark.slow

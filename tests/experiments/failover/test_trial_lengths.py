@@ -10,15 +10,13 @@ import pandas as pd
 import pytest
 
 import consensus_bench
-from consensus_bench.api.scenarios import Source
+from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.scenario.command_line import command_line
-from consensus_bench.scenario.failover import Failover, resolve_failover
+from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import Scenario, make_scenario
-from consensus_bench.scenario.scenario_file import read_toml
-from consensus_bench.scenario.study import StudyOptions
 from consensus_bench.scenario.toml import to_toml
 
 SITES = ["Virginia", "Ohio", "Oregon"]
@@ -50,7 +48,7 @@ CONSUL = {"election_timeout": (5000, 10000), "heartbeat": 500}
     ],
 )
 def test_the_default_duration_follows_the_timeouts(kind: type[Scenario], given: dict[str, Any], seconds: int) -> None:
-    scenario = (resolve_failover if kind is Failover else prepare)(Source({}).settings(kind, given)).scenario
+    scenario = prepare(Source({}).settings(kind, given)).scenario
     assert scenario.duration == seconds
     assert ("--duration" in command_line(scenario, kind.command, kind())) == ("duration" in given)
     assert Source(scenario.as_data()).settings(kind, {}).duration == seconds
@@ -60,7 +58,7 @@ def test_a_study_lengthens_its_trials(tmp_path: Path) -> None:
     vary = {"election_timeout_ms": [[1000, 2000], [5000, 10000]]}
     data = {"kind": "failover", "protocols": ["raft"], "seeds": 1, "vary": vary}
     (file := tmp_path / "study.toml").write_text(to_toml(data))
-    study = prepare_study(read_toml(file, kind_of=lambda _: StudyOptions))
+    study = prepare_study(read_scenario(file).data)
     assert [run.subject.settings.duration_s for run in study.runs.values()] == [20, 84]
 
 

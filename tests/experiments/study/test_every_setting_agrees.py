@@ -24,7 +24,6 @@ from consensus_bench.report.common.outcomes.checks import general_warnings
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.notes import notes_among
-from consensus_bench.scenario.failover import resolve_failover
 from consensus_bench.scenario.profile_tables import NUMBER_KEYS
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
@@ -163,8 +162,7 @@ def settings_of(kind, name, entry):
 def planned(kind, given):
     """Return the command's runs, by the keys that they would have in a study."""
     scenario = read_scenario(None).settings(SETTINGS[kind], given)
-    setup = resolve_failover(scenario, "") if kind == "failover" else prepare(scenario)
-    return {each.key for each in parts_of(setup)}
+    return {each.key for each in parts_of(prepare(scenario))}
 
 
 def other_runs(kind, name, entry):

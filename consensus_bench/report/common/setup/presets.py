@@ -8,7 +8,7 @@ from consensus_bench.contract.registry import split_entry
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.notes import Note, as_notes
-from consensus_bench.scenario.system_presets import imitates_system, options_under_load
+from consensus_bench.scenario.option_defaults import imitates_system, options_under_load
 
 
 def system_presets(manifest: Manifest) -> dict[str, str]:
