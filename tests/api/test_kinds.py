@@ -143,7 +143,7 @@ def test_the_declared_tables_are_those_of_the_reader(kind, declared, finished):
         assert isinstance(getattr(result, name), types.get(hint, list)), name
     public = [name for name in object.__dir__(result.run) if not name.startswith("_")]
     frames = {name for name in public if isinstance(getattr(result.run, name), pd.DataFrame)}
-    assert {name for name in frames if len(getattr(result.run, name))} <= {"scores", *hints}
+    assert {name for name in frames if len(getattr(result.run, name))} <= {"scores", "estimates", *hints}
     assert "Raft" in str(result) and str(result) == repr(consensus_bench.load(result.folder, kind))
 
 

@@ -1,9 +1,9 @@
-"""The pools of runs that the result ``calibration`` resamples. Each has the default sites and many seeds."""
+"""The pools of runs that the result ``calibration`` resamples. Each has the default settings and many seeds."""
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import consensus_bench
 from consensus_bench.scenario.scenario import Scenario
@@ -15,22 +15,21 @@ SEED_STEP: Final = 1000
 
 
 def _steady(folder: Path) -> None:
-    checked(
-        consensus_bench.compare(protocols="raft,epaxos", clients=10, runs=40, no_sweeps=True, out=folder / "steady")
-    )
+    checked(consensus_bench.compare(protocols="raft,epaxos", runs=40, no_sweeps=True, out=folder / "steady"))
 
 
 def _crash(folder: Path) -> None:
-    crash: dict[str, Any] = {"faults": ["crash:leader@5"], "clients": 10, "client_timeout": 10_000}
-    checked(consensus_bench.compare(protocols="raft", **crash, runs=80, no_sweeps=True, out=folder / "crash"))
+    checked(
+        consensus_bench.compare(
+            protocols="raft", faults=["crash:leader@5"], runs=80, no_sweeps=True, out=folder / "crash"
+        )
+    )
 
 
 def _failover(folder: Path) -> None:
     protocols = "multi-paxos,raft,slow=raft"
     options = {"slow": {"election_timeout_ms": [1150, 2300]}}
-    checked(
-        consensus_bench.failover(protocols=protocols, options=options, clients=4, runs=300, out=folder / "failover")
-    )
+    checked(consensus_bench.failover(protocols=protocols, options=options, runs=300, out=folder / "failover"))
 
 
 def _searches(folder: Path) -> None:
@@ -47,7 +46,7 @@ def _comparisons(folder: Path) -> None:
         out = folder / "comparisons" / str(number)
         checked(
             consensus_bench.compare(
-                seed=number * SEED_STEP + 1, clients=10, runs=len(Scenario().seeds), conflict_levels="off", out=out
+                seed=number * SEED_STEP + 1, runs=len(Scenario().seeds), conflict_levels="off", out=out
             )
         )
 
