@@ -57,7 +57,7 @@ def _has_outage(availability: Row) -> bool:
 
 def _unranked(row: Row) -> Row:
     """Without a ranking, the doubts about one need no mention."""
-    cells = {name: tuple(replace(each, doubt="") for each in own) for name, own in row.cells.items()}
+    cells = {name: tuple(replace(each, doubt="", rival_doubts=()) for each in own) for name, own in row.cells.items()}
     return replace(row, measures=tuple(replace(each, better="") for each in row.measures), cells=cells)
 
 

@@ -123,12 +123,9 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
 
 
 def _with_minor_details(row: Row) -> Row:
-    """The first phase and the first count explain the median and the tail. The headline may quote further ones."""
-    details = [each for each in row.details if isinstance(each, Row)]
-    major = [*[each for each in details if each.is_part][:1], *[each for each in details if not each.is_part][:1]]
-    return replace(
-        row, details=tuple(replace(each, is_minor=not (each in major or each.is_quoted)) for each in details)
-    )
+    """The first detail explains the median. The headline may quote further ones."""
+    details = enumerate(each for each in row.details if isinstance(each, Row))
+    return replace(row, details=tuple(replace(each, is_minor=at > 0 and not each.is_quoted) for at, each in details))
 
 
 def _time(run: ComparisonFolder) -> str:

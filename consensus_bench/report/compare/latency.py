@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from typing import Literal
 
@@ -9,6 +10,7 @@ from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.comparison import HEAVY_LOAD
+from consensus_bench.measure.metrics.weighted import mean_by_share
 from consensus_bench.report.compare.circumstances import circumstances, without_timeouts
 from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
 from consensus_bench.report.compare.rough_tails import with_rough_tails
@@ -16,15 +18,15 @@ from consensus_bench.report.compare.runs import latency_runs
 from consensus_bench.report.compare.samples.latency_rows import conflict_levels
 from consensus_bench.report.compare.samples.summary import load_sweep
 from consensus_bench.report.formatting import display_name
-from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.load import ComparisonFolder, own_floors
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import ALL_SITES, Row, Topic
 from consensus_bench.report.notes import as_notes
-from consensus_bench.report.ranking import verdict
+from consensus_bench.report.ranking import Verdict, verdict
 from consensus_bench.report.topics.availability import AVAILABILITY, availability_row
 from consensus_bench.report.topics.latency import P99, commit_row, latency_topic, median_row, percentile_row
 from consensus_bench.report.topics.latency_notes import latency_notes, seed_questions
-from consensus_bench.report.topics.latency_parts import Causes
+from consensus_bench.report.topics.latency_parts import Causes, with_unsplit
 from consensus_bench.report.topics.real_code import latency_caveats, leader_disk_caveats
 from consensus_bench.report.topics.sweeps import conflict_topic, load_topic
 from consensus_bench.report.topics.workloads import other_workload_rows
@@ -56,16 +58,45 @@ def printed_latency(run: ComparisonFolder) -> Topic:
     topic = _of_main_runs(run)
     causes = causes_of(run)
     own, *others = (*topic.rows, *_of_other_workloads(run))
-    winners = verdict(topic.deciding_rows).winners
-    differing = [row for row in others if row.condition != AVAILABILITY and verdict([row]).winners != winners]
+    found = verdict(topic.deciding_rows)
+    differing = [row for row in others if row.condition != AVAILABILITY and verdict([row]).winners != found.winners]
 
     medians = [median_row(latency_runs(run))] if len(topic.deciding) > 1 else []
-    rows = [replace(own, details=(*own.details, *medians, *without_timeouts(run), *causes.parts(own)))]
-    rows += [replace(row, details=causes.conflicts(row)) if row in differing else row for row in others]
+    rows = [replace(own, details=(*own.details, *medians, *without_timeouts(run), *_parts(run, own, found)))]
+    for row in others:
+        if row in differing:
+            rows.append(replace(row, details=causes.conflicts(row)))
+        else:  # the optimal placement is another cluster than the user's
+            rows.append(replace(row, is_minor=row.condition == "best_sites"))
     listed = [index for index, row in enumerate(rows) if index and row.condition not in (AVAILABILITY, HEAVY_LOAD)]
     return replace(
         topic, rows=tuple(rows), listed=tuple(listed), by_site=(), notes=tuple(_notes(run, topic, differing))
     )
+
+
+def _parts(run: ComparisonFolder, own: Row, found: Verdict) -> tuple[Row, ...]:
+    """Split the mean, and also the p99 if the verdict rests on it and every protocol has that split."""
+    causes = causes_of(run)
+    duels = (duel for (name, _), duel in found.duels.items() if name in found.front and duel.leads)
+    if any(duel.leads[0].measure == P99 for duel in duels):
+        parts = causes.parts(own, measures=2)
+        if parts and parts[0].cells.keys() == own.cells.keys():
+            return parts
+    return with_unsplit(causes.parts(own), own, _floors_ms(run))
+
+
+def _floors_ms(run: ComparisonFolder) -> dict[str, float]:
+    """Return each protocol's mean round trip to the nearest quorum, unless its reads bypass the log."""
+    if not len(run.bounds):
+        return {}
+    manifest = run.recorded
+    rows = run.bounds.assign(ms=own_floors(run.bounds)).query("metric == 'execute'")
+    means = mean_by_share(rows, "ms", rows["site"].map(run.shares).astype(float), ["protocol"])
+    return {
+        name: means.get(name, math.nan)
+        for name in run.protocols
+        if not manifest.workload.reads or manifest.options_of(name).get("reads", "log") == "log"
+    }
 
 
 def _notes(run: ComparisonFolder, topic: Topic, differing: Sequence[Row]) -> Iterator[str]:

@@ -87,7 +87,8 @@ def headline(topic: Topic) -> Headline:
         first, *rest = _win(topic, found)
     else:
         first, *rest = _without_winner(topic, found)
-    return Headline(topic.metric, first, (*rest, *unsaid_doubts(topic), *_quoted(topic), *_changes(topic)))
+    changes = _outcomes(topic, _changed(topic), ("wins", "win"))
+    return Headline(topic.metric, first, (*rest, *unsaid_doubts(topic), *_quoted(topic), *changes))
 
 
 def _win(topic: Topic, found: Verdict) -> Iterator[str]:
@@ -98,32 +99,49 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
     reasons = [each for each in ranked if any(each.row is lead.row and each.measure == lead.measure for lead in leads)]
     quoted = [each for each in ranked if each in reasons or each == _ranked([each.row])[0]]
 
-    if len(reasons) > 1 and len(topic.deciding) == 1:
-        yield _win_by_measure(found, reasons, losers)
-        quoted = [each._replace(row=replace(each.row, phrase="")) for each in quoted]
-    elif len(reasons) > 1:
-        yield f"{_wins(found)} overall."
+    if len(reasons) > 1:
+        claim, reasons = _with_common_condition(_wins(found), reasons)
+        yield f"{claim}: {', and '.join(_beaten_by(each, found, losers) for each in reasons)}."
+        quoted = _with_common_condition("", quoted)[1]
     else:
         [main] = reasons
         quoted.remove(main)
         claim = _wins(found, topic.praise) if main == ranked[0] else _wins(found)
         ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.noun} is {_span(main, found.winners)}"
-        yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}."
+        yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}{_cause(main, found.winners)}."
     yield from (_sentence(_quote(each)) for each in quoted)
 
 
-def _win_by_measure(found: Verdict, reasons: Sequence[_Quantity], losers: Sequence[str]) -> str:
-    """Say whom the winners beat in which measure of one row."""
-    clauses = []
-    for each in reasons:
-        beaten = [
-            loser
-            for loser in losers
-            if any(found.duels[winner, loser].leads[0].measure == each.measure for winner in found.winners)
-        ]
-        clauses.append(f"over {_names(beaten)} by the {each.noun}")
-    claim = f"{_wins(found)} {reasons[0].row.phrase}".rstrip()
-    return f"{claim}: {', and '.join(clauses)}."
+def _with_common_condition(claim: str, quantities: Sequence[_Quantity]) -> tuple[str, list[_Quantity]]:
+    """If one row has all ``quantities``, move its condition from them to the ``claim``."""
+    if not quantities or any(each.row is not quantities[0].row for each in quantities):
+        return claim, [*quantities]
+    bare = [each._replace(row=replace(each.row, phrase="")) for each in quantities]
+    return f"{claim} {quantities[0].row.phrase}".rstrip(), bare
+
+
+def _beaten_by(reason: _Quantity, found: Verdict, losers: Sequence[str]) -> str:
+    """Say whom the winners beat by one measure."""
+    beaten = [
+        loser
+        for loser in losers
+        if any(found.duels[winner, loser].leads[0].measure == reason.measure for winner in found.winners)
+    ]
+    return f"over {_names(beaten)} by the {reason.subject}"
+
+
+def _cause(quantity: _Quantity, ahead: Sequence[str]) -> str:
+    """Name the part in which those ``ahead`` lead by the most, if it is the same against every rival."""
+    row, position = quantity
+    parts = [each for each in row.details if isinstance(each, Row) and each.is_part and each.measures[position:]]
+    if not parts or any(each.cells.keys() != row.cells.keys() for each in parts):
+        return ""
+
+    def largest(name: str, rival: str) -> str:
+        return max(parts, key=lambda part: part.cells[rival][position].value - part.cells[name][position].value).phrase
+
+    causes = {largest(name, rival) for name in ahead for rival in row.cells if rival not in ahead}
+    return f", mainly due to {causes.pop()}" if len(causes) == 1 and all(causes) else ""
 
 
 def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
@@ -134,24 +152,23 @@ def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
     else:
         first, *others = (_ranked([row])[0] for row in rows if _ranked([row]))
         has_order = any(each.kind == "win" for each in found.duels.values())
-        claim = "no protocol clearly beats all others" if has_order else NO_WINNER[found.kind]
-        yield _sentence(f"{claim}: {_quote(first)}")
+        if found.kind == "tie" and not has_order:
+            yield f"A tie: {first.under_condition(f'the {first.noun} is {_span(first, found.front)}')}."
+        else:
+            claim = "no protocol clearly beats all others" if has_order else NO_WINNER[found.kind]
+            yield _sentence(f"{claim}: {_quote(first)}")
         yield from (_sentence(_quote(each)) for each in others)
     yield from _pairs(_protocols(rows), found)
 
 
 def _trade_off(ranked: Sequence[_Quantity], found: Verdict) -> Iterator[str]:
     """Name the measures that set the unbeaten protocols apart. If one row has them all, name its condition once."""
-    sides = [(each, favoured(each.row, each.position, found.front)) for each in ranked]
-    sides = [(each, names) for each, names in sides if len(names) < len(found.front)]
-    claim = "a trade-off"
-    if sides and all(each.row is sides[0][0].row for each, _ in sides):
-        claim = f"{claim} {sides[0][0].row.phrase}".rstrip()
-        sides = [(each._replace(row=replace(each.row, phrase="")), names) for each, names in sides]
-
-    clauses = [f"the {each.subject} favours {_names(names)}" for each, names in sides]
+    sides = [each for each in ranked if len(favoured(each.row, each.position, found.front)) < len(found.front)]
+    claim, sides = _with_common_condition("a trade-off", sides)
+    ahead = [favoured(each.row, each.position, found.front) for each in sides]
+    clauses = [f"the {each.subject} favours {_names(names)}" for each, names in zip(sides, ahead, strict=True)]
     yield _sentence(f"{claim}: {'; '.join(clauses)}")
-    yield from (_sentence(_quote(each)) for each, _ in sides)
+    yield from (_sentence(_quote(each) + _cause(each, names)) for each, names in zip(sides, ahead, strict=True))
 
 
 def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:
@@ -180,8 +197,9 @@ def _unranked(rows: Sequence[Row]) -> Iterator[str]:
 
 
 def _quoted(topic: Topic) -> Iterator[str]:
-    rows = (each for row in topic.rows for each in (row, *row.details) if isinstance(each, Row))
-    return (_sentence(_quote([*_ranked([row]), _Quantity(row, 0)][0])) for row in rows if row.is_quoted)
+    named = [row for row, _ in _changed(topic)]
+    rows = (each for row in topic.rows for each in (row, *row.details) if isinstance(each, Row) and each.is_quoted)
+    return (_sentence(_quote([*_ranked([row]), _Quantity(row, 0)][0])) for row in rows if row not in named)
 
 
 def exceptions(topic: Topic) -> Iterator[tuple[Row, Verdict]]:
@@ -199,9 +217,17 @@ def exceptions(topic: Topic) -> Iterator[tuple[Row, Verdict]]:
                 yield row, own
 
 
-def _changes(topic: Topic) -> Iterator[str]:
-    changed = [(row, own) for row, own in exceptions(topic) if not row.is_quoted]
-    return _outcomes(topic, sorted(changed, key=lambda each: not each[1].winners), ("wins", "win"))
+def _changed(topic: Topic) -> list[tuple[Row, Verdict]]:
+    """Select the ``exceptions`` whose verdict a headline states, those with other winners first.
+
+    If there are such, an abridged one leaves the rest to its table, and it needs no values for a tie.
+    """
+    changed = [
+        (row, own) for row, own in exceptions(topic) if not row.is_quoted or (topic.is_abridged and own.kind == "tie")
+    ]
+    won = [each for each in changed if each[1].winners]
+    others = [each for each in changed if not each[1].winners]
+    return won if won and topic.is_abridged else won + others
 
 
 def _by_row(topic: Topic) -> list[str]:

@@ -31,7 +31,8 @@ def topic_table(topic: Topic) -> Table:
     lines: list[list[str]] = []
     best: set[tuple[int, int, int]] = set()
 
-    for row in topic.rows:
+    rows = [row for row in topic.rows if not (topic.is_abridged and row.is_minor)]
+    for row in rows:
         found = verdict([row]) if is_ranked(row) else None
         if found:
             best |= {(len(lines), 1 + protocols.index(name), position) for name, position in leads(row, found)}
@@ -42,7 +43,7 @@ def topic_table(topic: Topic) -> Table:
     columns = [heading(topic), *map(display_name, protocols), BEST]
     if not any(line[-1] for line in lines):
         columns, lines = columns[:-1], [line[:-1] for line in lines]
-    others = doubts(row for row in topic.rows if any(_has_other_doubt(row, name, said) for name in row.cells))
+    others = doubts(row for row in rows if any(_has_other_doubt(row, name, said) for name in row.cells))
     footnote = " ".join([DOUBT_MARK, *doubt_sentences(others, protocols)]) if others else ""
     return Table("", columns, lines, footnote=footnote, best=frozenset(best), pairs=True)
 
@@ -214,15 +215,24 @@ def row_label(row: Row, usual: Sequence[Measure]) -> str:
 
 
 def rounded_parts(whole: Row, parts: Sequence[Row], protocol: str, usual: Sequence[Measure]) -> list[str]:
-    """Round the parts to the last digit of their printed total, and round up those with the largest remainders."""
-    plain = [cell(part, protocol, usual) if protocol in part.cells else "" for part in parts]
-    if not parts or not all(protocol in row.cells for row in (whole, *parts)):
-        return plain
-    measure, total = whole.measures[0], whole.cells[protocol][0]
-    values = [part.cells[protocol][0].value for part in parts]
+    """Return a protocol's cell in each of ``parts``, rounded so that they add up to their totals as printed."""
+    own = [part for part in parts if protocol in part.cells]
+    if not own or protocol not in whole.cells:
+        return [""] * len(parts)
+    by_measure = zip(*(part.cells[protocol] for part in own), strict=True)
+    rounded = [*map(_adding_up, whole.measures, whole.cells[protocol], by_measure)]
+    unit = "" if whole.measures[0].unit == _unit(usual) else whole.measures[0].unit
+    texts = (f"{' / '.join(each)} {unit}".rstrip() for each in zip(*rounded, strict=False))
+    cells = texts if all(rounded) else (cell(part, protocol, usual) for part in own)
+    return [next(cells) if protocol in part.cells else "" for part in parts]
+
+
+def _adding_up(measure: Measure, total: Estimate, parts: Sequence[Estimate]) -> list[str]:
+    """Round ``parts`` to the last digit of their ``total``, the largest remainders up. Return none if they miss it."""
+    values = [part.value for part in parts]
     printed = re.fullmatch(r"~?([\d,]+)\.?(\d*)", number(measure, total))
     if not (printed and total.value and math.isclose(sum(values), total.value, rel_tol=_PARTS_ERROR)):
-        return plain
+        return []
 
     steps = int(printed[1].replace(",", "") + printed[2])
     exact = [steps * value / sum(values) for value in values]
@@ -230,5 +240,5 @@ def rounded_parts(whole: Row, parts: Sequence[Row], protocol: str, usual: Sequen
     for index in sorted(range(len(exact)), key=lambda index: counts[index] - exact[index])[: steps - sum(counts)]:
         counts[index] += 1
     digits = len(printed[2])
-    unit = "" if measure.unit == _unit(usual) else measure.unit
-    return [f"{count / 10**digits:,.{digits}f} {unit}".rstrip() for count in counts]
+    texts = (f"{count / 10**digits:,.{digits}f}" for count in counts)
+    return ["≥ " * part.is_least + text for part, text in zip(parts, texts, strict=True)]

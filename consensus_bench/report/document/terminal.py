@@ -142,7 +142,7 @@ def _print_aligned(table: Table, console: Console) -> None:
 
 
 def _aligned_lines(table: Table, label_width: int, widths: Sequence[int]) -> Iterator[Line]:
-    """A label that has no room beside its cells goes above them."""
+    """A label that has no room beside its cells goes above them, except for the statistics of a heading."""
     from rich.text import Text as Line
 
     for row, (label, *cells) in enumerate((table.columns, *table.rows), -1):
@@ -158,8 +158,10 @@ def _aligned_lines(table: Table, label_width: int, widths: Sequence[int]) -> Ite
         line = Line(_INDENT + label)
         unused = len(values) - len(values.plain.lstrip()) - _GAP
         if line.cell_len > label_width + unused:
-            yield line
-            line = Line()
+            name, _, statistics = label.partition(" (") if row < 0 else (label, "", "")
+            fits = statistics and len(_INDENT + statistics) <= label_width + unused
+            yield Line(_INDENT + name) if fits else line
+            line = Line(_INDENT + statistics.removesuffix(")") if fits else "")
         line.pad_right(max(0, label_width - line.cell_len))
         line += values[line.cell_len - label_width :]
         line.rstrip()

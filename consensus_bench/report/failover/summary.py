@@ -126,8 +126,9 @@ def findings(run: FailoverResults) -> list[Block]:
 
 
 def _brief(topic: Topic) -> Topic:
-    """Keep the first row, and those that the headline rests on or names."""
+    """Keep the first row, that of the fault's site, and those that the headline rests on or names."""
     named = [topic.rows[0], *topic.deciding_rows, *(row for row, _ in exceptions(topic))]
+    named += [row for row in topic.rows if row.condition == "fault_site"]
     kept = [index for index, row in enumerate(topic.rows) if row in named or row.is_quoted]
     rows = (
         replace(row, details=tuple(each for each in row.details if isinstance(each, Row) and each.is_quoted))

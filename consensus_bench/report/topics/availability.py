@@ -60,7 +60,7 @@ def availability_row(runs: LatencyRuns, site: str = ALL_SITES, *, has_details: b
     return Row(
         condition=AVAILABILITY,
         label=label,
-        measures=(IN_TIME,),
+        measures=(replace(IN_TIME, noun=f"share of {label}"),),
         cells={name: (_availability(runs, name, site),) for name in runs.protocols},
         site=site,
         details=(*_outages(runs), *_counts(runs)) if has_details and site == ALL_SITES else (),

@@ -14,6 +14,7 @@ from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
 from consensus_bench.report.estimates import NOT_MEASURED
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
+from consensus_bench.report.ranking import gap
 from consensus_bench.report.topics.availability import availability_row, is_degraded
 from consensus_bench.report.topics.latency_doubts import TOO_SHORT, latency_doubts, widened
 from consensus_bench.report.topics.latency_runs import LatencyRuns
@@ -130,16 +131,16 @@ def _mean_and_p99(runs: LatencyRuns, protocol: str, kind: str, site: str, metric
 
 
 def _commit_only(runs: LatencyRuns) -> Iterator[Row]:
-    """Yield the commit latency of a workload of writes, if it differs from the response time as printed."""
+    """Yield the commit latency of a workload of writes, if it differs as printed. Alike means make it minor."""
     if runs.manifest.workload.reads:
         return
-    pairs = (
-        (runs.value(name, each.key), runs.value(name, each.key, metric="commit"))
-        for name in runs.protocols
-        for each in (MEAN, P99)
-    )
-    if any(math.isfinite(one + other) and rounded(one) != rounded(other) for one, other in pairs):
-        yield commit_row(runs)
+
+    def pairs(key: str) -> list[tuple[float, float]]:
+        both = ((runs.value(name, key), runs.value(name, key, metric="commit")) for name in runs.protocols)
+        return [pair for pair in both if math.isfinite(sum(pair))]
+
+    if any(rounded(one) != rounded(other) for one, other in (*pairs(MEAN.key), *pairs(P99.key))):
+        yield replace(commit_row(runs), is_minor=all(gap(*pair) < MEAN.least for pair in pairs(MEAN.key)))
 
 
 def _staleness(runs: LatencyRuns) -> Iterator[Row]:

@@ -16,7 +16,7 @@ from consensus_bench.report.formatting import display_name
 from consensus_bench.report.model import Row
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
-from consensus_bench.report.topics.availability import IN_TIME, worst_site_gap_ms
+from consensus_bench.report.topics.availability import AVAILABILITY, IN_TIME, worst_site_gap_ms
 from consensus_bench.report.topics.latency_doubts import (
     LEAST_OPERATIONS,
     is_partly_growing,
@@ -150,8 +150,9 @@ def seed_questions(rows: Sequence[Row], where: str = "") -> Iterator[Note]:
     found = verdict(rows)
     duels = [duel for (one, other), duel in found.duels.items() if one in found.front and other in found.front]
     if found.kind == "uncertain":
-        shares = [cell[0].value for row in rows if IN_TIME in row.measures for cell in row.cells.values()]
-        subject = "availability" if shares and max(shares) - min(shares) >= IN_TIME.resolution else "latency"
+        shares = [cell[0].value for row in rows if row.condition == AVAILABILITY for cell in row.cells.values()]
+        do_differ = shares and max(shares) - min(shares) >= IN_TIME.resolution
+        subject = rows[-1].measures[0].noun if do_differ else "latency"
         yield open_question("seeds", f"rank the {subject} {where}".strip())
     elif found.kind == "trade-off" and any(duel.kind == "trade-off" and not duel.leads for duel in duels):
         yield open_question("seeds", f"confirm the trade-off {where}".strip())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -13,16 +13,26 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.frames import Frame, records
-from consensus_bench.report.model import Measure, Row
+from consensus_bench.report.model import Estimate, Measure, Row
 from consensus_bench.report.topics.latency import OWN
 
 TRIP: Final = "trip to leader"
 _WAITS: Final = {"conflicts": "conflicts", "fsyncs": "fsyncs", "execution": "wait to execute"}
+_REASONS: Final = {
+    TRIP: "the trip to the leader",
+    "quorum": "the distance to a quorum",
+    "network": "the network path",
+    "conflicts": "conflicts",
+    "fsyncs": "the waits for fsyncs",
+    "wait to execute": "the wait to execute",
+}
+"""How a headline names each part. The rest explains nothing."""
 _AGREEMENT: Final = 0.02
 """A split describes a row's value if its total is within this share of it."""
 _NOTABLE: Final = 0.03
 """A wait has its own part if it is this share of some protocol's latency. Otherwise it belongs to the rest."""
 _LARGE: Final = 0.1
+_UNATTRIBUTED: Final = "not attributed"
 
 
 class Causes:
@@ -37,58 +47,54 @@ class Causes:
         """Return the split of the mean under the scenario's own workload. It is empty if there is none."""
         return self._splits.get((protocol, GIVEN, ALL_OPERATIONS, "mean"), {})
 
-    def parts(self, row: Row) -> tuple[Row, ...]:
-        """Return the parts of the first measure of ``row``, for the protocols that have a split of it.
+    def parts(self, row: Row, measures: int = 1) -> tuple[Row, ...]:
+        """Return the parts of the first ``measures`` of ``row``, for the protocols that have a split of them.
 
         Their keys end in trip_ms, path_ms, conflicts_ms, fsyncs_ms, execution_ms and, for the rest, other_ms.
         """
-        splits = self._splits_of(row, 0)
-        if not splits:
+        measured = self._measured(row, measures)
+        if not measured:
             return ()
-        totals = {name: row.cells[name][0].value for name in splits}
-        measured = {name: _measured_parts(split) for name, split in splits.items()}
-
-        def is_notable(part: str) -> bool:
-            return any(own[part] >= _NOTABLE * totals[name] for name, own in measured.items())
-
-        names = {"trip": TRIP} if any(own["trip"] for own in measured.values()) else {}
+        splits = [
+            (own, total.value) for name in measured for own, total in zip(measured[name], row.cells[name], strict=False)
+        ]
+        names = {"trip": TRIP} if any(own["trip"] for own, _ in splits) else {}
         names["path"] = path_name(self._manifest, row.condition)
-        waits = {part: name for part, name in _WAITS.items() if is_notable(part)}
-        names |= waits | {"other": "other waits"}
-        for name, own in measured.items():
-            own["other"] = totals[name] - sum(own[part] for part in names if part != "other")
+        names |= {part: name for part, name in _WAITS.items() if any(own[part] >= _NOTABLE * ms for own, ms in splits)}
+        for own, total_ms in splits:
+            own["other"] = total_ms - sum(own[part] for part in names)
+        names["other"] = "other waits"
 
-        whole = row.measures[0]
-        rows = [
+        opening = f"{row.measures[0].name}: " if measures == 1 else "parts: "
+        return tuple(
             Row(
                 condition=row.condition,
-                label=name,
-                measures=(_part_of(whole, part, name),),
-                cells={protocol: (exact(own[part]),) for protocol, own in measured.items()},
+                label=(" " * len(opening) if index else opening) + name,
+                phrase=_REASONS.get(name, ""),
+                measures=tuple(_part_of(whole, part, name) for whole in row.measures[:measures]),
+                cells={protocol: tuple(exact(each[part]) for each in own) for protocol, own in measured.items()},
                 is_part=True,
             )
-            for part, name in names.items()
-        ]
-        opening = f"{whole.name}: "
-        return tuple(
-            replace(each, label=(" " * len(opening) if index else opening) + each.label)
-            for index, each in enumerate(rows)
+            for index, (part, name) in enumerate(names.items())
         )
 
     def conflicts(self, row: Row) -> tuple[Row, ...]:
         """Return how much of each measure of ``row`` is due to conflicts, if that is much under some protocol."""
-        splits = [self._splits_of(row, position) for position in range(len(row.measures))]
-        known = [name for name in row.cells if all(name in each for each in splits)]
-        ms = {name: [_measured_parts(each[name])["conflicts"] for each in splits] for name in known}
-        pairs = (pair for name in known for pair in zip(ms[name], row.cells[name], strict=True))
+        ms = {name: [each["conflicts"] for each in own] for name, own in self._measured(row, len(row.measures)).items()}
+        pairs = (pair for name in ms for pair in zip(ms[name], row.cells[name], strict=True))
         if not any(part >= _LARGE * whole.value for part, whole in pairs):
             return ()
 
         measures = tuple(replace(_part_of(each, "conflicts", each.name), number=_whole_ms) for each in row.measures)
-        if min(row.cells[name][0].value for name in known) < 10:
+        if min(row.cells[name][0].value for name in ms) < 10:
             measures = tuple(replace(each, number="{:.1f}".format) for each in measures)
         cells = {name: tuple(map(exact, own)) for name, own in ms.items()}
         return (Row(condition=row.condition, label="due to conflicts", measures=measures, cells=cells, is_minor=True),)
+
+    def _measured(self, row: Row, measures: int) -> dict[str, list[dict[str, float]]]:
+        splits = [self._splits_of(row, position) for position in range(measures)]
+        known = [name for name in row.cells if all(name in each for each in splits)]
+        return {name: [_measured_parts(each[name]) for each in splits] for name in known}
 
     def _splits_of(self, row: Row, position: int) -> dict[str, Mapping[str, Any]]:
         is_kind = row.condition in OPERATION_KINDS
@@ -100,6 +106,28 @@ class Causes:
             for name, split in splits.items()
             if split and math.isclose(split["total_ms"], row.cells[name][position].value, rel_tol=_AGREEMENT)
         }
+
+
+def with_unsplit(parts: Sequence[Row], row: Row, floors_ms: Mapping[str, float]) -> tuple[Row, ...]:
+    """Add the protocols whose path is unknown to the ``parts`` of their rivals' means.
+
+    Such a path is at least the round trip to the nearest quorum, if ``floors_ms`` has it. The rest is not attributed.
+    """
+    totals = {name: mean.value for name, (mean, *_) in row.cells.items() if math.isfinite(mean.value)}
+    unsplit = [name for name in totals if parts and name not in parts[0].cells]
+    if not unsplit:
+        return tuple(parts)
+
+    least = {name: floors_ms[name] for name in unsplit if floors_ms.get(name, math.inf) <= totals[name]}
+    paths = {name: (Estimate(ms, is_least=True),) for name, ms in least.items()}
+    rest = replace(
+        parts[-1],
+        label=parts[-1].label.replace(parts[-1].measures[0].name, _UNATTRIBUTED),
+        measures=(_part_of(row.measures[0], "unattributed", _UNATTRIBUTED),),
+        cells={name: (exact(totals[name] - least.get(name, 0)),) for name in unsplit},
+    )
+    [path] = (each for each in parts if each.measures[0].key == "mean_path_ms")
+    return (*(replace(each, cells={**each.cells, **paths}) if each is path else each for each in parts), rest)
 
 
 def path_name(manifest: Manifest, condition: str = OWN) -> str:

@@ -45,7 +45,7 @@ def test_the_setup_gives_uneven_shares_of_the_clients() -> None:
 def test_the_default_output_fits_a_terminal() -> None:
     print_summary(REFERENCE, Console(file=(out := StringIO()), width=80))
     lines = out.getvalue().splitlines()
-    assert len(lines) + len(["Report", "Next"]) <= 44 and max(map(len, lines)) <= 80
+    assert len(lines) + len(["Report", "Next"]) <= 38 and max(map(len, lines)) <= 80
     assert sum("no leader" in line for line in lines) == 1
 
 
@@ -58,8 +58,8 @@ def test_the_details_have_every_row_that_the_first_screen_omits() -> None:
 
     screen, details = printed(print_summary), printed(print_details)
     topics = comparison_topics(load(REFERENCE))
-    minor = [each for topic in topics for row in topic.rows for each in row.details if each.is_minor]
-    starts = [re.compile(rf"^ +{re.escape(each.label)}  ", re.MULTILINE) for each in minor]
+    minor = [each for topic in topics for row in topic.rows for each in (row, *row.details) if each.is_minor]
+    starts = [re.compile(rf"^ *{re.escape(each.label)}  ", re.MULTILINE) for each in minor]
     assert {(bool(each.search(screen)), bool(each.search(details))) for each in starts} == {(False, True)}
 
 

@@ -49,6 +49,24 @@ def test_a_measured_wait_has_its_own_part_and_is_counted_once(tmp_path, fsync_ms
 def test_a_split_of_another_total_is_not_shown(tmp_path):
     run = known.write(tmp_path, WITH_CAUSES, lambda tables: change(tables["causes"], "protocol == 'raft'", total_ms=9))
     assert printed(run)["execute", "mean_path_ms"] == {"epaxos": 89}
+    assert lines(run)["not attributed"] == ["213", ""]
+
+
+def test_a_protocol_without_a_split_has_at_least_the_path_to_the_nearest_quorum(tmp_path):
+    def edit(tables):
+        tables["causes"] = tables["causes"].query("protocol == 'epaxos'")
+        tables["bounds"] = tables["bounds"].assign(floor_ms=70)
+
+    found = lines(known.write(tmp_path, (*WITH_CAUSES, known.bounds), edit))
+    assert (found["mean: quorum"], found["not attributed"]) == (["≥ 70", "89"], ["143", ""])
+
+
+def test_the_p99_is_split_too_if_the_verdict_rests_on_it(tmp_path):
+    def edit(tables):
+        change(tables["summary"], "protocol == 'raft'", mean_ms=113, sites_mean_ms=113)
+        change(tables["causes"], "protocol == 'raft' and statistic == 'mean'", total_ms=113)
+
+    assert lines(known.write(tmp_path, WITH_CAUSES, edit))["conflicts"] == ["0 / 0", "4 / 30"]
 
 
 def test_a_workload_that_a_protocol_lacks_has_no_winner(tmp_path):

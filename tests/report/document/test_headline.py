@@ -3,7 +3,7 @@
 import math
 
 import pytest
-from example_topics import DOWNTIME, MEAN, near, row, topic
+from example_topics import DOWNTIME, MEAN, near, part, row, topic
 from msgspec.structs import replace
 
 from consensus_bench.report.document.headline import headline
@@ -41,7 +41,7 @@ def said(*rows, **fields):
             "a wins: over c by the mean, and over b by the p99. The mean is 114 ms for a and b, and 166 ms for c. "
             "The p99 is 198 ms for a, 200 ms for c and 312 ms for b.",
         ),
-        ({"a": (166, 288), "b": (166, 288)}, "The protocols tie: the mean is 166 ms for both."),
+        ({"a": (166, 288), "b": (166, 288)}, "A tie: the mean is 166 ms."),
         (
             {"a": (near(100, 0.5), near(200, 0.5)), "b": (near(130, 0.5), near(260, 0.5))},
             "The order is unclear: the mean is 100 ms for a and 130 ms for b.",
@@ -78,6 +78,30 @@ def test_only_the_rows_with_another_verdict_are_named():
         row("conflicts", a=(200, 400), b=(150, 300)),
     ]
     assert headline(topic(*rows)).details == ("With conflicts, b wins.", "With load, there is a trade-off.")
+
+
+def test_an_abridged_headline_names_only_the_rows_with_other_winners_if_there_are_any():
+    own, load = row(a=(100, 200), b=(150, 300)), row("load", a=(100, 400), b=(150, 300))
+    conflicts = row("conflicts", a=(200, 400), b=(150, 300))
+    assert headline(topic(own, load, conflicts, is_abridged=True)).details == ("With conflicts, b wins.",)
+    assert headline(topic(own, load, is_abridged=True)).details == ("With load, there is a trade-off.",)
+
+
+@pytest.mark.parametrize(("trip", "disk", "cause"), [(90, 10, "the trip"), (10, 90, None)])
+def test_the_part_with_the_largest_lead_is_named_if_it_is_the_same_against_all(trip, disk, cause):
+    parts = (
+        replace(part("trip", a=0, b=80, c=trip), phrase="the trip"),
+        replace(part("disk", a=50, b=20, c=disk), phrase="the disk"),
+    )
+    text = said(row(measures=(MEAN,), details=parts, a=(50,), b=(100,), c=(trip + disk,)))
+    assert text.partition("due to ")[2] == (f"{cause}." if cause else "")
+
+
+def test_a_win_that_rests_on_two_rows_says_which_decides_against_whom():
+    downtime = row("a crash", measures=(DOWNTIME,), a=(0,), b=(1800,), c=(0,))
+    latency = row("the fault", measures=(MEAN,), a=(200,), b=(200,), c=(900,))
+    text = headline(topic(downtime, latency, deciding=(0, 1))).text
+    assert text == "a wins: over b by the downtime with a crash, and over c by the mean with the fault."
 
 
 def test_rows_that_decide_together_are_all_quoted():

@@ -308,7 +308,7 @@ def test_the_longest_wait_is_printed_if_it_differs_but_always_has_a_score(waits_
 
 @pytest.mark.parametrize(("changes", "is_printed"), [([1, 1], False), ([0, 0], True), ([0, 2], True)])
 def test_elections_are_printed_unless_every_trial_has_one(changes, is_printed):
-    assert ("elections per trial" in cells(topic_of(crashes("raft", [1800] * 2, leader_changes=changes)))) == is_printed
+    assert ("elections won, mean" in cells(topic_of(crashes("raft", [1800] * 2, leader_changes=changes)))) == is_printed
 
 
 def test_with_groups_the_longest_wait_decides():

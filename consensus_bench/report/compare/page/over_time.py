@@ -14,17 +14,24 @@ from consensus_bench.report.formatting import under_each
 from consensus_bench.report.frames import records
 from consensus_bench.report.load import ComparisonFolder
 
-TIMELINES: Final = {
-    "timeline": Figure("timeline", "Throughput over time. Faults are shaded."),
-    "latency_timeline": Figure("latency_timeline", "Latency over time. Red: a fault. Triangle: a new leader."),
-}
+TIMELINES: Final = ("timeline", "latency_timeline")
+
+
+def timeline_figure(run: ComparisonFolder, name: str) -> Figure:
+    """Return one of the ``TIMELINES``. Its caption explains only the marks that it has."""
+    has_faults = len(run.faults) > 0
+    if name == "timeline":
+        return Figure(name, "Throughput over time." + " Faults are shaded." * has_faults)
+    marks = " Red: a fault." * has_faults + " Triangle: a new leader." * (len(run.leader_changes) > 0)
+    return Figure(name, f"Latency over time.{marks}")
 
 
 def over_time_section(run: ComparisonFolder) -> Part:
     """Build the section. The run must have faults or leader changes."""
     outcomes = " ".join(f"{line[0].upper()}{line[1:]}." for line in effects(run))
     has_faults = len(run.faults) > 0 or bool(run.recorded.scenario.faults)
-    blocks = [Text(outcomes or _elections(run), "lead"), *TIMELINES.values(), *_before_and_after(run), *_logs(run)]
+    figures = (timeline_figure(run, name) for name in TIMELINES)
+    blocks = [Text(outcomes or _elections(run), "lead"), *figures, *_before_and_after(run), *_logs(run)]
     return Part("faults", "Faults" if has_faults else "Leader changes", blocks)
 
 
