@@ -29,8 +29,8 @@ def remembering() -> Iterator[dict[Hashable, Any]]:
         _values.reset(token)
 
 
-def remembered(function: Callable[_P, _T]) -> Callable[_P, _T]:
-    """Decorate a function of a folder's reader and other hashable arguments. Each call returns its own shallow copy."""
+def shared(function: Callable[_P, _T]) -> Callable[_P, _T]:
+    """Decorate a function that opens a folder. Within a block, all callers get one reader, and so its tables."""
 
     @wraps(function)
     def call(*arguments: _P.args, **keywords: _P.kwargs) -> _T:
@@ -38,7 +38,18 @@ def remembered(function: Callable[_P, _T]) -> Callable[_P, _T]:
         with remembering() as values:
             if key not in values:
                 values[key] = function(*arguments, **keywords)
-            value: _T = copy(values[key])
+            value: _T = values[key]
             return value
+
+    return call
+
+
+def remembered(function: Callable[_P, _T]) -> Callable[_P, _T]:
+    """Decorate a function of a folder's reader and other hashable arguments. Each call returns its own shallow copy."""
+    once = shared(function)
+
+    @wraps(function)
+    def call(*arguments: _P.args, **keywords: _P.kwargs) -> _T:
+        return copy(once(*arguments, **keywords))
 
     return call

@@ -7,7 +7,7 @@ from text_checks import numbers
 
 from consensus_bench.api.regressions import DiffResult
 from consensus_bench.measure.metrics.intervals import Interval
-from consensus_bench.report.diff import Change
+from consensus_bench.report.diff import Change, mark_significant
 from consensus_bench.report.document.blocks import tables_in, texts_in
 
 MAIN = ["execute_mean_ms", "read_execute_p99_ms", "throughput_ops"]
@@ -69,3 +69,18 @@ def test_an_uneven_interval_has_both_its_ends(ratio, expected):
 def test_the_last_line_agrees_with_the_exit_status(factor, measures, word, status):
     result = changed_by(factor, measures)
     assert (repr(result).partition(";")[0], result.exit_status) == (word, status)
+
+
+@pytest.mark.parametrize(
+    ("p_values", "expected"),
+    [
+        ([0.03, 0.9, 0.001, 0.035], [True, False, True, True]),  # 0.03 misses 2/4 of 5 %, but 0.035 meets 3/4 of it
+        ([0.03, 0.9, 0.001, 0.04], [False, False, True, False]),
+        ([0.04, 1.0, 1.0], [True, False, False]),
+        ([0.04, 0.5], [False, False]),
+        ([1.0], [False]),
+    ],
+)
+def test_the_false_discovery_rate_is_that_of_benjamini_and_hochberg(p_values, expected):
+    changes = changed_by(1.2, MAIN[:1] * len(p_values)).changes
+    assert [change.significant for change in mark_significant(changes, p_values)] == expected

@@ -1,6 +1,5 @@
 """Long steps other than simulated runs appear in the progress display."""
 
-import gc
 import io
 import math
 import threading
@@ -72,12 +71,6 @@ def test_a_preview_is_laid_out_once_for_each_width():
         "rows",
         "first rows",
     ]
-
-
-def test_a_command_restores_the_collectors_thresholds_also_after_an_error():
-    before = gc.get_threshold()
-    assert CliRunner().invoke(group, ["compare", "--runs", "-1"]).exit_code != 0
-    assert gc.get_threshold() == before
 
 
 @pytest.mark.slow

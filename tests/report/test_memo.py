@@ -1,6 +1,6 @@
 """Derived values are computed once within a block, and never outlive it."""
 
-from consensus_bench.report.memo import remembered, remembering
+from consensus_bench.report.memo import remembered, remembering, shared
 
 
 def counting():
@@ -30,3 +30,11 @@ def test_nothing_is_remembered_after_the_block():
         derive("a")
     derive("a"), derive("a")
     assert len(calls) == 3
+
+
+def test_a_block_shares_one_reader_of_each_folder():
+    read = shared(lambda folder: [folder])
+    with remembering():
+        first = read("a")
+        assert read("a") is first and read("b") == ["b"]
+    assert read("a") is not first

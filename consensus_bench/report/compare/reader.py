@@ -21,6 +21,7 @@ from consensus_bench.report.frames import Frame
 from consensus_bench.report.intervals import Sample, WithIntervals
 from consensus_bench.report.latencies import WithLatencies
 from consensus_bench.report.load import load
+from consensus_bench.report.memo import shared
 from consensus_bench.report.model import Topic
 from consensus_bench.report.notes import Note, as_notes
 from consensus_bench.report.samples import (
@@ -82,6 +83,7 @@ class ComparisonRun(RunWithFigures, WithLatencies, WithThroughputs, WithDowntime
         return {} if options else super().whole_figures() | metric_figures(self) | critical_path_figure(self)
 
 
+@shared
 def read_comparison(folder: Path) -> ComparisonRun:
     """Open the folder of a comparison."""
     return ComparisonRun(folder, load(folder).manifest)

@@ -61,7 +61,7 @@ def _injected_faults(run: ComparisonFolder, rows: Frame) -> list[str]:
 
 def _never_recovers(run: ComparisonFolder, rows: Frame) -> list[bool]:
     """Mark the rows whose clients wait in vain from before the end of the load onwards, with any seed."""
-    if not len(run.operations) or not rows["unanswered"].any():
+    if not rows["unanswered"].any() or not len(run.operations):
         return [False] * len(rows)
     down = {(protocol, "ALL") for protocol, _ in _down(run, ["seed"])}
     down |= {(protocol, site) for protocol, _, site in _down(run, ["seed", "site"])}

@@ -20,7 +20,7 @@ from consensus_bench.report.document.blocks import Block, Table
 from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.frames import Frame
-from consensus_bench.report.memo import remembering
+from consensus_bench.report.memo import remembering, shared
 from consensus_bench.report.notes import Note
 from consensus_bench.report.samples import WithDowntimes, WithThroughputs, study_times
 from consensus_bench.report.study.axes import Point, abridged, evenly, lines_along
@@ -129,13 +129,10 @@ class StudyReport(StudyRows, WithThroughputs, WithDowntimes):
         return {x: partial(draw_along, self, scores[y], x) for x in keys}
 
 
+@shared
 def read_study(folder: Path) -> StudyReport:
-    """Open a study. Within a ``remembering`` block, its screen and its report share one reader."""
-    with remembering() as values:
-        if (key := (StudyReport, folder)) not in values:
-            values[key] = StudyReport(folder)
-        study: StudyReport = values[key]
-        return study
+    """Open a study."""
+    return StudyReport(folder)
 
 
 @remembering()
