@@ -91,13 +91,15 @@ def command(
 def _run(source: Source, changes: dict[str, Any], etcd: str | None, as_json: bool, quiet: bool, no_report: bool) -> int:
     from consensus_bench.api.kinds import kind_at
     from consensus_bench.api.live_runs import run_changed
+    from consensus_bench.lab.output_folder import resuming_reports
     from consensus_bench.report.common.pages.live_notes import busy_warning
 
-    with resumable(quiet or as_json, has_report=True) as progress:
-        result = run_changed(source, changes, etcd, progress)
-    if (as_json or quiet) and (warning := busy_warning(result.run.recorded)):
-        click.echo(f"warning: {warning}", err=True)  # normally the printed summary includes this warning
-    return report_result(result, kind_at(result.folder).print_summary, as_json, quiet, no_report)
+    with resuming_reports():
+        with resumable(quiet or as_json, has_report=True) as progress:
+            result = run_changed(source, changes, etcd, progress)
+        if (as_json or quiet) and (warning := busy_warning(result.run.recorded)):
+            click.echo(f"warning: {warning}", err=True)  # normally the printed summary includes this warning
+        return report_result(result, kind_at(result.folder).print_summary, as_json, quiet, no_report)
 
 
 def _calibrate(live: LiveSetup, file: str, as_json: bool, quiet: bool, inputs: list[Path]) -> None:

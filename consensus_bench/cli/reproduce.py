@@ -45,12 +45,13 @@ def command(
         return
 
     from consensus_bench.api.deferred_reports import defer_report
+    from consensus_bench.lab.output_folder import resuming_reports
     from consensus_bench.reproduce.experiment import shipped
     from consensus_bench.reproduce.report import Reproduction, next_command, print_report, write_report
     from consensus_bench.reproduce.run import reproduce
     from consensus_bench.reproduce.values import COLUMNS
 
-    with resumable(quiet or as_json) as progress:
+    with resuming_reports(), resumable(quiet or as_json) as progress:
         folder, _, is_reused = reproduce([*(shipped() if run_all else ()), *names], out, jobs or 0, progress)
         report = None if no_report else str(write_report(folder))
         run = Reproduction(folder)

@@ -1,8 +1,8 @@
 """The folder of one scenario's results.
 
 An interrupted folder with the same scenario and code is resumed. A complete one is reused only if ``out`` names it.
-Until it is complete, ``.parts`` holds the store, and ``.parts/run.json`` says whose it is. The tables are written at
-the end, followed by the manifest, which records whether the folder is complete.
+Until it is complete, ``.parts`` holds the store. The tables are written at the end, followed by the manifest, which
+records whether the folder is complete. The claim, ``.parts/run.json``, says whose it is until the command has ended.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import shutil
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
@@ -38,7 +39,11 @@ from consensus_bench.migrations.manifests import MANIFEST_FORMAT
 from consensus_bench.scenario.input_names import with_given_names
 
 FOLDER: Final = ".parts"
-_FILES: Final = ("*.msgpack", "*.npy", "*.new", "run.json")
+_CLAIM: Final = "run.json"
+_STORE_FILES: Final = ("*.msgpack", "*.npy", "*.new")
+_FILES: Final = (*_STORE_FILES, _CLAIM)
+_reporting: Final[ContextVar[list[OutputFolder] | None]] = ContextVar("reporting", default=None)
+"""Inside ``resuming_reports``, the folders that were used."""
 
 
 class Claim(msgspec.Struct, frozen=True):
@@ -48,6 +53,26 @@ class Claim(msgspec.Struct, frozen=True):
     code: str
     created: str
     release: str = ""
+
+
+@contextmanager
+def resuming_reports() -> Iterator[None]:
+    """Let complete folders keep their claims until the block succeeds.
+
+    A command that is interrupted while it prints or writes its report then finds its folder again without ``out``.
+    """
+    if _reporting.get() is not None:
+        yield
+        return
+
+    folders: list[OutputFolder] = []
+    token = _reporting.set(folders)
+    try:
+        yield
+    finally:
+        _reporting.reset(token)
+    for folder in folders:
+        folder.release()
 
 
 class OutputFolder:
@@ -85,6 +110,11 @@ class OutputFolder:
         self.stage = self._parts / "staging"
         """Holds the new files until they are published."""
 
+        reporting = _reporting.get()
+        self._obsolete_parts = _FILES if out or reporting is None else _STORE_FILES
+        if reporting is not None:
+            reporting.append(self)
+
     def _unfinished(self) -> Path | None:
         """Find the newest unlocked folder in ``results/runs`` with an interrupted run of this scenario and code."""
         return next(
@@ -96,6 +126,9 @@ class OutputFolder:
         return claim is not None and claim.code == own.code and not different(claim.scenario, own.scenario)
 
     def is_complete(self) -> bool:
+        return self._has_all_results()
+
+    def _has_all_results(self) -> bool:
         manifest = read_manifest(self.path) or {}
         code = manifest.get("code")
         if not (isinstance(code, dict) and code.get("sha256") == self._claim.code and manifest["complete"]):
@@ -119,9 +152,21 @@ class OutputFolder:
                 write_tables(self.stage, self._saved)
                 yield Store(self._parts, self._claim.code, self._simulator)
             finally:
-                shutil.rmtree(self.stage, ignore_errors=True)
-                with suppress(OSError):  # it holds runs, or a file of the user's
-                    self._parts.rmdir()
+                self._tidy()
+
+    def release(self) -> None:
+        """Remove the claim of a complete folder, and whatever a killed process left of its store."""
+        if not self._parts.exists():
+            return
+        with suppress(ConfigError), locked(self.path):  # unless another process has taken the folder since
+            if self._owns(_claim(self.path) or self._claim) and self._has_all_results():
+                self._clear(_FILES)
+                self._tidy()
+
+    def _tidy(self) -> None:
+        shutil.rmtree(self.stage, ignore_errors=True)
+        with suppress(OSError):  # it holds runs, or a file of the user's
+            self._parts.rmdir()
 
     def _take_over(self) -> None:
         """Continue this experiment's store. One that other code wrote is discarded."""
@@ -131,15 +176,15 @@ class OutputFolder:
         else:
             if known and (release := _other_writer(self.path)):
                 warn_once(f"{self.path}: {release} began this run, so it starts again")
-            self._clear()
+            self._clear(_FILES)
         try:
             self._parts.mkdir(exist_ok=True)
-            write_atomically(self._parts / "run.json", msgspec.json.encode(self._claim))
+            write_atomically(self._parts / _CLAIM, msgspec.json.encode(self._claim))
         except OSError as error:
             raise write_error(self.path, error) from error
 
-    def _clear(self) -> None:
-        for pattern in _FILES:
+    def _clear(self, patterns: Iterable[str]) -> None:
+        for pattern in patterns:
             for part in sorted(self._parts.glob(pattern)):
                 part.unlink()
 
@@ -172,12 +217,12 @@ class OutputFolder:
         }
         write_manifest(self.path, manifest | results.manifest)
         if is_complete:
-            self._clear()
+            self._clear(self._obsolete_parts)
 
 
 def _claim(folder: Path) -> Claim | None:
     try:
-        return msgspec.json.decode((folder / FOLDER / "run.json").read_bytes(), type=Claim)
+        return msgspec.json.decode((folder / FOLDER / _CLAIM).read_bytes(), type=Claim)
     except (FileNotFoundError, NotADirectoryError, msgspec.MsgspecError):
         return None
 

@@ -3,12 +3,14 @@
 import errno
 import logging
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from four_sites import data_with
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.contract import ConfigError
+from consensus_bench.folder.manifest_file import write_manifest
 from consensus_bench.lab import store
 from consensus_bench.lab.conduct import Interrupted
 from consensus_bench.scenario.study import StudyOptions
@@ -93,3 +95,35 @@ def test_an_unreadable_run_of_a_finished_study_does_not_orphan_its_further_seeds
     Path(first).write_bytes(b"")
     assert tables("study", tmp_path) == whole
     assert saved == [first, *rest, first]
+
+
+@pytest.mark.parametrize("kind", ["compare", "elections"])
+def test_an_interruption_after_the_last_run_resumes_without_out(kind, saved, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    settings = KINDS[kind] | {"jobs": 1}
+    with pytest.raises(KeyboardInterrupt):
+        run_experiment(kind, None, settings, show=Mock(side_effect=KeyboardInterrupt))
+    [folder] = Path("results/runs").iterdir()
+    count = len(saved)
+
+    resumed = run_experiment(kind, None, settings)
+    assert (resumed.folder, len(saved)) == (folder, count)
+    assert (folder / "results.csv").exists() and not (folder / ".parts").exists()
+    assert run_experiment(kind, None, settings).folder != folder
+
+
+def test_a_store_that_outlived_its_complete_folder_is_removed(tmp_path, monkeypatch):
+    with monkeypatch.context() as patch, pytest.raises(SystemExit):
+        patch.setattr("consensus_bench.lab.output_folder.write_manifest", killed_after(write_manifest))
+        tables("elections", tmp_path)
+    assert [*tmp_path.glob(".parts/*.msgpack")]
+    tables("elections", tmp_path)
+    assert not (tmp_path / ".parts").exists()
+
+
+def killed_after(function):
+    def call(*arguments):
+        function(*arguments)
+        raise SystemExit
+
+    return call
