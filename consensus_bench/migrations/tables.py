@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.migrations.nested import setting_tables
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 STORED: Final = "stored_"
 """The prefix of a column that keeps the numbers which a conversion replaced. It is no measure."""
 _AT_OTHER_SITES: Final = {"downtime_ms": "other_sites_ms", "longest_wait_ms": "other_sites_wait_ms"}
+_OF_A_GAP: Final = ("unavailable_ms", "usual_ms", "after_ms", "ongoing")
 _WEIGHTED: Final = re.compile(r"(read_|write_)?sites_(mean|p\d+)_ms")
 _LINK_FAULTS: Final = (
     "partition", "flapping", "swizzle", "slow-link", "lossy-link", "dropping-link", "duplicating-link",
@@ -82,6 +83,41 @@ def migrate_capacity(rows: DataFrame) -> DataFrame:
     if "as_configured" in rows or "variant" not in rows:
         return rows
     return rows.assign(as_configured=rows["variant"].ne("batched").astype(int))
+
+
+def migrate_trials(rows: DataFrame) -> DataFrame:
+    """Derive the downtimes in the joined ``failover.csv`` and ``outages.csv`` up to 0.7.0, which have no end states.
+
+    A site's longest gap counts in full if it is 0.1 s above its usual gap, and above any later latency below 1 s.
+    """
+    if rows["end_state"].count():
+        return rows
+
+    def downtimes(prefix: str) -> Series[float]:
+        gap, usual, after, ongoing = (rows[prefix + name] for name in _OF_A_GAP)
+        ordinary = usual.clip(lower=after.where(after < 1000, 0))
+        times = gap.where(gap - ordinary >= 100, 0.0)
+        never_responded = ongoing.isna() & rows["after_ops"].eq(0) & (times > 0)
+        return times.mask(ongoing.eq(True) | never_responded, math.inf).mask(gap.isna())
+
+    return rows.assign(downtime_ms=downtimes(""), write_downtime_ms=downtimes("write_"))
+
+
+def migrate_timeline(rows: DataFrame, faults: Sequence[str]) -> DataFrame:
+    """Convert a failover experiment's ``timeline.csv``. While there was only one fault, it did not name it."""
+    return rows if "fault" in rows else rows.assign(fault=next(iter(faults), ""))
+
+
+def migrate_study_trials(rows: DataFrame) -> DataFrame:
+    """Give the rows of a failover study the downtime that is reported, and an end state if they have none.
+
+    Unlike a failover experiment, a study lacks the columns from which its downtimes could be derived again.
+    """
+    stored = rows.reindex(columns=["reported_downtime_ms", "other_sites_ms"]).astype(float)
+    oldest = rows["downtime_ms" if "downtime_ms" in rows else "unavailable_ms"]
+    reported = stored["reported_downtime_ms"].fillna(stored["other_sites_ms"]).fillna(oldest)
+    states = rows.get("end_state", reported.eq(math.inf).map({True: "down", False: "recovered"}))
+    return rows.assign(reported_downtime_ms=reported, end_state=states)
 
 
 def migrate_study_results(rows: DataFrame, scenario: Mapping[str, Any]) -> DataFrame:

@@ -83,10 +83,8 @@ def maxima(searches: Frame, protocols: Sequence[str]) -> dict[str, Maximum]:
 
 
 def configured(searches: Frame) -> Frame:
-    """Select the searches with the scenario's own options."""
-    if "as_configured" in searches:
-        return searches[searches["as_configured"] == 1]
-    return searches[searches["variant"] != "batched"] if "variant" in searches else searches
+    """Select the rows of ``capacity.csv`` with the scenario's own options."""
+    return searches[searches["as_configured"] == 1] if len(searches) else searches
 
 
 def _is_number(cell: object) -> bool:

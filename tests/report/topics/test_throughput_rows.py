@@ -9,6 +9,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.migrations.tables import migrate_capacity
 from consensus_bench.report.document.winners import verdicts_as_data
 from consensus_bench.report.model import Facts
 from consensus_bench.report.ranking import duel, verdict
@@ -314,7 +315,8 @@ def test_a_protocol_that_responds_early_does_not_win():
 
 def test_estimates_that_tried_no_other_options_are_shown_but_not_ranked():
     searches, manifest = inputs([*variants("raft", unbatched=14, batched=48), *variants("epaxos", unbatched=30)])
-    topic = estimated_topic(searches.drop(columns=["low_ops", "high_ops", "as_configured", "batch_size"]), manifest)
+    stored = searches.drop(columns=["low_ops", "high_ops", "as_configured", "batch_size"])
+    topic = estimated_topic(migrate_capacity(stored), manifest)
     assert [verdict([row]).kind for row in topic.rows] == ["not ranked"] * 2
     assert [row.cells["raft"][0].value for row in topic.rows] == [14, 48]
 
