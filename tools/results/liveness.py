@@ -14,8 +14,8 @@ from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_csv
 from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.lab.cpu_limit import cores
-from consensus_bench.report.backoff import MAX_BALLOTS, draw_backoff
 from consensus_bench.simulation.network import parse_jitter
+from tools.results.backoff_figure import MAX_BALLOTS, draw_backoff
 from tools.results.pages import RESULTS, replace_block, run_parts, table
 from tools.results.runs import comparison
 

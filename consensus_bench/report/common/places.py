@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
-from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.contract import ConfigError
+from consensus_bench.folder.typed_manifest import Manifest, RecordedTopology
 from consensus_bench.inputs.latency.loading import known_location, known_locations
-from consensus_bench.topology.matrix import names_in, place_words, split_zone
+from consensus_bench.topology.matrix import Topology, names_in, place_words, split_zone
 
 
 def _has_several_names(site: str) -> bool:
@@ -58,3 +60,25 @@ class Places:
     def with_code(self, site: str) -> str:
         """Return the city with the site's name in parentheses, as in "Dublin (eu-west-1)"."""
         return site if self.city(site) == site or _has_several_names(site) else f"{self.city(site)} ({site})"
+
+
+def client_site(name: str, sites: Sequence[str], recorded: RecordedTopology) -> str:
+    """Return the one of ``sites`` that ``--site`` stands for. As in other commands, its ``name`` may be a city."""
+    city = Places(Manifest(topology=recorded), sites).city
+    found = [site for site in sites if name.casefold() in (site.casefold(), city(site).casefold())]
+    found = found or located(recorded, sites).matching_sites(name)
+    if len(found) != 1:
+        problem = "matches several sites" if found else "no run has clients there"
+        raise ConfigError(f"--site {name}: {problem}; choose from {', '.join(map(city, found or sites))}")
+    return found[0]
+
+
+def located(recorded: RecordedTopology, sites: Sequence[str]) -> Topology:
+    """Return ``sites`` with their locations, and with their round-trip times if these are recorded."""
+    known = {*recorded.rtt_ms.sites}
+    rtt_ms = tuple(tuple(recorded.rtt(a, b) if {a, b} <= known else math.nan for b in sites) for a in sites)
+    locations = (recorded.location(site) if site in recorded.sites else known_location(site) for site in sites)
+    return Topology(
+        name=recorded.name, sites=tuple(sites), columns=("rtt",), values=(rtt_ms,), source=recorded.source,
+        date=recorded.date, licence=recorded.licence, statistic=recorded.statistic, locations=tuple(locations),
+    )  # fmt: skip

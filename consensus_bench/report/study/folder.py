@@ -87,14 +87,14 @@ class StudyReport(StudyRows, WithThroughputs, WithDowntimes):
     @cached_property
     def qualifications(self) -> list[Note]:
         """The notes on the results, each with the combinations at which it holds."""
-        return study_notes(self)
+        return study_notes(self, self.points)
 
     def warnings(self) -> list[str]:
         return [*self.alerts(), *self.qualifications]
 
     def verdict_notes(self) -> list[str]:
         """Say why protocols do not recover, or why their values are in doubt."""
-        return verdict_notes(self)
+        return verdict_notes(self, self.points)
 
     def closing_sentences(self) -> list[str]:
         if self.kind == "elections" and not self.recorded.violations:

@@ -17,12 +17,11 @@ from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Ta
 from consensus_bench.report.document.screens import legend
 from consensus_bench.report.document.terminal import print_document
 from consensus_bench.report.formatting import display_name
-from consensus_bench.report.notes import as_notes, notes_among
+from consensus_bench.report.notes import as_notes
 from consensus_bench.report.study.charts import PageChart
 from consensus_bench.report.study.configuration import configuration
 from consensus_bench.report.study.export import write_frame
 from consensus_bench.report.study.folder import StudyReport, read_study
-from consensus_bench.report.study.notes import doubt_notes
 from consensus_bench.report.study.scores import Score
 from consensus_bench.report.study.tables import score_table, site_tables, verdict_table
 
@@ -68,7 +67,7 @@ def parts(study: StudyReport, charts: Sequence[PageChart] = ()) -> list[Part]:
         for each in manifest.violations
     ]
     checks = [Text(" ".join(study.closing_sentences()), "lead")]
-    settings = [*paragraphs(preamble(manifest)), Fold("Settings", [configuration(manifest, study.results)])]
+    settings = [*paragraphs(preamble(manifest)), Fold("Settings", [configuration(study)])]
     variant = [_EPAXOS_VARIANT] if any("epaxos" in name for name in study.protocols) else []
     sections = dict.fromkeys(score.section for score in study.scored.values())
     return [
@@ -100,7 +99,7 @@ def _figures(charts: Sequence[PageChart], section: str) -> list[Block]:
 
 
 def _each_combination(study: StudyReport) -> list[Block]:
-    """Return the verdicts with their details and notes or, if there are many, with the deciding values alone."""
+    """Return the verdicts with their details or, if there are many, with the deciding values alone."""
     if len(study.points) > _MAX_DETAILED:
         table = study.brief_table(study.points[:_MAX_VERDICTS])
         part = f", at the first {_MAX_VERDICTS:,} combinations" if len(study.points) > _MAX_VERDICTS else ""
@@ -109,11 +108,7 @@ def _each_combination(study: StudyReport) -> list[Block]:
         return []
 
     topics = {study.labels(point): each.topic for point, each in study.combinations.items()}
-    notes = {labels: [*doubt_notes(topic), *notes_among(topic.notes)] for labels, topic in topics.items()}
-    general = {*study.qualifications}
-    lines = [[*labels, note] for labels, own in notes.items() for note in own if note not in general]
-    columns = [*study.shown, "note"]
-    return [verdict_table(study.shown, topics, study.protocols), Table("", columns, lines, len(columns))]
+    return [verdict_table(study.shown, topics, study.protocols)]
 
 
 def _section(study: StudyReport, section: str, charts: Sequence[PageChart]) -> Part:

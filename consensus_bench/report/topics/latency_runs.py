@@ -15,7 +15,7 @@ from consensus_bench.measure.metrics.by_kind import prefixed
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.measure.metrics.treatment import missed
 from consensus_bench.report.common.outcomes.caveats import too_short, with_local_reads
-from consensus_bench.report.common.outcomes.verdicts import beyond_chance, is_left_to_chance
+from consensus_bench.report.common.outcomes.verdicts import is_left_to_chance
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
 from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
 from consensus_bench.report.frames import Frame
@@ -162,7 +162,7 @@ class LatencyRuns:
 
 def is_drawn(manifest: Manifest, protocol: str) -> bool:
     """Whether each seed draws the faults or the leader of ``protocol``."""
-    return is_left_to_chance(manifest, [protocol]) and protocol not in beyond_chance(manifest)
+    return is_left_to_chance(manifest, [protocol])
 
 
 def latency_estimate(value: float, by_seed: Mapping[int, float], luck: float, *, is_tail: bool) -> Estimate:

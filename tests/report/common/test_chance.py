@@ -5,28 +5,22 @@ from types import SimpleNamespace
 import pytest
 
 from consensus_bench.measure.metrics.treatment import missed
-from consensus_bench.report.common.outcomes.verdicts import beyond_chance, is_left_to_chance
+from consensus_bench.report.common.outcomes.verdicts import is_left_to_chance
 
 
 @pytest.mark.parametrize(
-    ("settings", "varied", "has_leader", "expected"),
+    ("settings", "has_leader", "expected"),
     [
-        ({"leader": "best"}, {}, True, False),
-        ({"leader": "none"}, {}, True, True),
-        ({"leader": "none"}, {}, False, False),
-        ({"leader": "none"}, {"leader": "a"}, True, False),
-        ({"nemesis": {}}, {}, False, True),
-        ({}, {"nemesis.every": 2}, True, True),
+        ({"leader": "best"}, True, False),
+        ({"leader": "none"}, True, True),
+        ({"leader": "none"}, False, False),
+        ({"nemesis": {}}, False, True),
+        ({"nemesis.every": 2}, True, True),
     ],
 )
-def test_a_nemesis_and_a_free_election_are_chance(settings, varied, has_leader, expected):
+def test_a_nemesis_and_a_free_election_are_chance(settings, has_leader, expected):
     manifest = SimpleNamespace(settings=settings, leaderless=["epaxos"])
-    assert is_left_to_chance(manifest, ["raft", "epaxos"] if has_leader else ["epaxos"], varied) == expected
-
-
-@pytest.mark.parametrize(("settings", "expected"), [({"leader": "none"}, ["a"]), ({"nemesis": {}}, [])])
-def test_random_faults_concern_a_leaderless_protocol_but_an_election_does_not(settings, expected):
-    assert beyond_chance(SimpleNamespace(settings=settings, leaderless=["a"])) == expected
+    assert is_left_to_chance(manifest, ["raft", "epaxos"] if has_leader else ["epaxos"]) == expected
 
 
 def test_a_process_need_not_transfer_the_leadership_of_a_leaderless_protocol():

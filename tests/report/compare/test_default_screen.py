@@ -11,7 +11,7 @@ from rich.console import Console
 from consensus_bench.experiments.comparison.run import FILES
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report import load, print_summary
-from consensus_bench.report.common.setup.conditions import conditions
+from consensus_bench.report.common.setup.conditions import machine_lines, run_lines
 from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.page.over_time import TIMELINES
 from consensus_bench.report.compare.page.sections import sections
@@ -23,21 +23,26 @@ from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS, FAILOVER_CAV
 REFERENCE = Path(__file__).parents[3] / "results/reference"
 
 
+def setup_text(data):
+    manifest = Manifest.of(data)
+    return " ".join([*run_lines(manifest), *machine_lines(manifest), ""])
+
+
 def test_the_setup_names_what_was_overridden() -> None:
     data = run_folder.manifest(("raft", "epaxos"), 1)
-    assert "=" not in conditions(Manifest.of(data))
+    assert "=" not in setup_text(data)
     data["profile"] = {"name": "m5-large", "receive_us": 6.5, "send_us": 6.5, "fsync_ms": 15.0}
     data["options"] = {"raft": {"thrifty": True, "reads": "lease"}, "epaxos": {"thrifty": True, "reads": "log"}}
     given = {"raft": {"thrifty": True, "reads": "lease"}, "epaxos": {"thrifty": True}}
     data["scenario"] = data["scenario"] | {"profile": {"fsync_ms": 15.0}, "options": given, "jitter": "none"}
-    words = conditions(Manifest.of(data)).replace(",", "").replace(";", "").split()
-    assert [word for word in words if "=" in word] == ["fsync_ms=15", "thrifty=true", "raft.reads=lease", "jitter=none"]
+    words = setup_text(data).replace(",", "").replace(";", "").replace(". ", " ").split()
+    assert [word for word in words if "=" in word] == ["thrifty=true", "raft.reads=lease", "jitter=none", "fsync_ms=15"]
 
 
 def test_the_setup_gives_uneven_shares_of_the_clients() -> None:
     data = run_folder.manifest(("raft", "epaxos"), 1)
     uneven = data | {"shares": {data["client_sites"][0]: 3.0}}
-    assert [re.findall(r"=(\d+)", conditions(Manifest.of(each))) for each in (data, uneven)] == [[], ["3", "1"]]
+    assert [re.findall(r"=(\d+)", setup_text(each)) for each in (data, uneven)] == [[], ["3", "1"]]
 
 
 @pytest.mark.slow

@@ -22,7 +22,7 @@ def study(folder, sites=("Ohio", "Seoul"), weights_vary=False, **columns):
     rows = [
         {"clients": clients, "protocol": protocol, "seed": seed, "site": site, "metric": metric}
         | {"p50_ms": P50_MS[site] + seed, "sites_p50_ms": WEIGHTED_MS + seed if site == "ALL" else math.nan}
-        | {"throughput_ops": 10.0 * clients, **columns}
+        | {"mean_ms": 100.0, "sites_mean_ms": 100.0, "throughput_ops": 10.0 * clients, **columns}
         for clients in (2, 8)
         for protocol in ("raft", "epaxos")
         for seed in (1, 2, 3)
@@ -103,7 +103,7 @@ def test_a_gap_that_never_ends_is_named_as_a_lower_bound(tmp_path, unanswered, n
     study(tmp_path, silence_ms=400.0, unanswered=unanswered)
     found = consensus_bench.plot(tmp_path, "clients", y="silence_ms")
     assert sum("lower bound" in note and "clients = 2 and 8" in note for note in found.notes) == notes
-    assert consensus_bench.plot(tmp_path, "clients", y="sites_p50_ms").notes == ()
+    assert not any("lower bound" in note for note in consensus_bench.plot(tmp_path, "clients", y="sites_p50_ms").notes)
 
 
 def test_points_that_beat_their_lower_bound_are_named(tmp_path):
@@ -112,7 +112,8 @@ def test_points_that_beat_their_lower_bound_are_named(tmp_path):
     is_hasty = table["protocol"].eq("raft") & (table["clients"].eq(8) | table["seed"].eq(1))
     table.assign(below_lower_bound=is_hasty.astype(int)).to_parquet(path)
     [note] = consensus_bench.plot(tmp_path, "clients", y="sites_p50_ms").notes
-    assert note.startswith("at clients = 8, Raft ")
+    assert note in StudyReport(tmp_path).notes and re.findall(r"\d+|Raft|EPaxos", note) == ["8", "Raft"]
+    assert not consensus_bench.plot(tmp_path, "site", y="p50_ms", where={"clients": 2}).notes
 
 
 @pytest.mark.parametrize("site", ["", "Seoul"])
@@ -139,7 +140,7 @@ def test_a_stored_column_keeps_its_definition_and_that_of_scores_has_a_prefix(tm
     stored = consensus_bench.plot(tmp_path, "at", y="downtime_ms")
     worst = consensus_bench.plot(tmp_path, "at", y="site_downtime_ms")
     assert (*stored.points["downtime_ms"], *worst.points["site_downtime_ms"]) == (46, 201)
-    assert "site_downtime_ms" in stored.notes[-1] and not worst.notes
+    assert "site_downtime_ms" in stored.notes[-1] and not any("site_downtime_ms" in note for note in worst.notes)
     assert [*StudyReport(tmp_path).scores["downtime_ms"]] == [201]
 
 
@@ -184,4 +185,4 @@ def test_a_maximum_with_lagging_replicas_is_named(tmp_path):
     pd.DataFrame(rows | {"all_up_to_date": [1, 0]}).to_parquet(tmp_path / "results" / "1-of-1.parquet")
     (tmp_path / "manifest.json").write_text(json.dumps({"kind": "study", "scenario": {"kind": "throughput"}}))
     [note] = consensus_bench.plot(tmp_path).notes
-    assert note.endswith("size = 65536")
+    assert "64 KB" in note and "behind" in note

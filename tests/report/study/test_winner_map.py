@@ -19,7 +19,6 @@ import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
 from consensus_bench.report.study.claims import Claim, claim_of, is_confirmed
-from consensus_bench.report.study.configuration import fixed_conditions
 from consensus_bench.report.study.folder import StudyReport, next_command
 from consensus_bench.report.study.winner_map import _boxes
 
@@ -205,17 +204,6 @@ def test_a_plot_sorts_numbers_and_keeps_the_order_of_text(tmp_path, given, drawn
 
 def test_the_rectangles_of_a_region_stay_within_it():
     assert {*_boxes({(0, 0), (1, 0), (1, 1), (3, 1)})} == {(0, 0, 2, 1), (1, 0, 1, 2), (1, 1, 1, 1), (3, 1, 1, 1)}
-
-
-@pytest.mark.parametrize(
-    ("key", "workload", "load"),
-    [("size", {"rate": 1500}, "1,500 ops/s"), ("size", {}, "10 clients"), ("rate", {}, None)],
-)
-def test_the_map_states_its_sites_and_a_load_that_does_not_vary(tmp_path, key, workload, load):
-    found = write(tmp_path, [{key: 1}], lambda *_: {}, workload=workload, sites=["Ohio:2", "Paris"])
-    text = fixed_conditions(found.recorded, found.results)
-    assert "Ohio (2) and Paris" in text and "Dublin" in text
-    assert load in text if load else "Load" not in text
 
 
 @pytest.mark.slow

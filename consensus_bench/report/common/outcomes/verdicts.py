@@ -5,7 +5,6 @@ from typing import Final
 
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.measure.metrics.plausibility import RESPONDS_EARLY
 from consensus_bench.measure.metrics.treatment import counts_as_injected
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame
@@ -28,22 +27,12 @@ def not_ranked(protocols: Sequence[str], reason: str, where: str = "") -> list[s
     return [f"{joined(map(display_name, protocols))} {verb} not ranked{where}: {reason} {pronoun}."]
 
 
-def responds_early(protocol: str, where: str = "") -> str:
-    """Say that a protocol is not ranked, because its writes beat their lower bound."""
-    return f"{display_name(protocol)} is not ranked{where}: it {RESPONDS_EARLY}."
-
-
-def is_left_to_chance(manifest: Manifest, protocols: Iterable[str], varied: Mapping[str, object] = {}) -> bool:
-    """Whether each seed draws its own faults or leader. ``varied`` are the settings of a study's combination."""
-    settings = {**manifest.settings, **varied}
+def is_left_to_chance(manifest: Manifest, protocols: Iterable[str]) -> bool:
+    """Whether each seed draws its own faults, or the leader of one of ``protocols``."""
+    settings = manifest.settings
     has_nemesis = any(key.partition(".")[0] == "nemesis" and value is not None for key, value in settings.items())
     has_leader = any(name not in manifest.leaderless for name in protocols)
     return has_nemesis or (settings.get("leader") == "none" and has_leader)
-
-
-def beyond_chance(manifest: Manifest, varied: Mapping[str, object] = {}) -> list[str]:
-    """Return the protocols for which a seed draws neither faults nor a leader."""
-    return [] if is_left_to_chance(manifest, (), varied) else [*manifest.leaderless]
 
 
 def has_steady_rate(manifest: Manifest | None) -> bool:
@@ -73,13 +62,8 @@ def weaker(tolerates: Mapping[str, int]) -> list[str]:
 
 def not_recovering(causes: Mapping[str, str], where: str = "") -> list[str]:
     """Return a sentence for each distinct one of ``causes``, which are by protocol."""
-    return [f"{clause}." for clause in not_recovering_clauses(causes, where)]
-
-
-def not_recovering_clauses(causes: Mapping[str, str], where: str = "") -> list[str]:
-    """Return those sentences without their full stops."""
-    clauses = []
+    sentences = []
     for cause in dict.fromkeys(causes.values()):
         names = [display_name(protocol) for protocol in causes if causes[protocol] == cause]
-        clauses.append(f"{joined(names)} {'does' if len(names) == 1 else 'do'} not recover{where}: {cause}")
-    return clauses
+        sentences.append(f"{joined(names)} {'does' if len(names) == 1 else 'do'} not recover{where}: {cause}.")
+    return sentences
