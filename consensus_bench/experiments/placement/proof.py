@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from consensus_bench.experiments.placement.failure_trials import simulated_failures, simulated_leader_crash
+from consensus_bench.experiments.placement.failure_trials import simulated_failures, simulated_leader_crash, validate
 from consensus_bench.experiments.placement.limits import with_verdicts
 from consensus_bench.experiments.placement.ranking import Ranking
 from consensus_bench.experiments.placement.request import PlanRequest
@@ -16,7 +16,6 @@ from consensus_bench.experiments.placement.simulate import tune_timeouts
 from consensus_bench.experiments.placement.steady_state import kind_shares, saved_scenario, steady_state
 from consensus_bench.experiments.placement.system_downtime import Clients, system_downtimes, worst_region_loss
 from consensus_bench.experiments.placement.traffic import monthly_traffic, traffic_of
-from consensus_bench.experiments.placement.validation import validate
 from consensus_bench.folder.plan.results import NamedProtocols, Plan, Validation
 from consensus_bench.folder.plan.system_settings import at_default
 from consensus_bench.lab.lab import Lab
@@ -59,14 +58,17 @@ def _simulated(lab: Lab, plan: Plan, demand: Demand, tuned: Deployment | None) -
     current = [] if plan.today is None or len(plan.today.replicas) < MIN_REPLICAS else [plan.today]
     elections = None if tuned is None else tune_timeouts(lab, topology, demand, tuned)
     plan = msgspec.structs.replace(plan, elections=elections, timeouts=elections and elections.timeouts)
-    factor = plan.timeout_factor
-    conditions = plan.conditions_of
-    validations = validate(lab, topology, demand, rows + current, factor, plan.client_timeout_ms, conditions)
+    validations = [_validated(lab, plan, demand, each) for each in rows + current]
     best = [next(row for row in rows if row.protocols == kind) for kind in dict.fromkeys(row.protocols for row in rows)]
     placements = [(set(row.replicas), row.leader) for row in best]
     best += [row for row in current if (set(row.replicas), row.leader) not in placements]
     traffic = [each for row in best for each in traffic_of(lab, topology, demand, row, plan.value_bytes)]
     return msgspec.structs.replace(plan, validations=validations, traffic=traffic)
+
+
+def _validated(lab: Lab, plan: Plan, demand: Demand, deployment: Deployment) -> Validation:
+    conditions = plan.conditions_of(deployment)
+    return validate(lab, plan.topology, demand, deployment, conditions, plan.timeout_factor, plan.client_timeout_ms)
 
 
 def _with_named_protocols(lab: Lab, plan: Plan, request: PlanRequest) -> Plan:
@@ -76,10 +78,8 @@ def _with_named_protocols(lab: Lab, plan: Plan, request: PlanRequest) -> Plan:
         return plan
     topology = plan.topology
     demand = request.requested_demand
-    factor = plan.timeout_factor
-    validations = validate(lab, topology, demand, best, factor, plan.client_timeout_ms, plan.conditions_of)
     placement = request.placement(topology, demand)
-    validations = [_with_latencies(lab, plan, placement, *pair) for pair in zip(best, validations, strict=True)]
+    validations = [_with_latencies(lab, plan, placement, each, _validated(lab, plan, demand, each)) for each in best]
     traffic = [each for row in best for each in traffic_of(lab, topology, demand, row, plan.value_bytes)]
     named = NamedProtocols(plan.named.found, list(zip(best, validations, strict=True)), traffic)
     return msgspec.structs.replace(plan, named=named)

@@ -9,11 +9,11 @@ import msgspec
 
 from consensus_bench.experiments.failover.stopping import Precision, plan_trials
 from consensus_bench.experiments.failover.trial import probed_trials
-from consensus_bench.experiments.placement.simulate import Unfinished, bypassing_learners, retargeted, scenario_of
+from consensus_bench.experiments.placement.simulate import Unfinished, retargeted, scenario_of
 from consensus_bench.folder.plan.conditions import Conditions
-from consensus_bench.folder.plan.results import TRIALS
 from consensus_bench.folder.plan.timeouts import DEFAULTS, Timeouts
 from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.metrics.intervals import MIN_RUNS
 from consensus_bench.measure.outcome import Finished
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.failover import DEFAULT_PRECISION, DEFAULT_TRIALS, prepare_failover
@@ -22,11 +22,10 @@ from consensus_bench.scenario.placement import Demand, Deployment
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.topology import Topology
 
+TRIALS: Final = MIN_RUNS
 ELECTION_TRIALS: Final = 40
-"""The first trials of a loss that includes the leader. Any other lasts a fixed number of client timeouts, and starts
-with ``TRIALS``."""
+"""The first trials of a loss, and of one that includes the leader, which also counts who wins the elections."""
 _PRECISION: Final = Precision(DEFAULT_PRECISION, DEFAULT_TRIALS, growth=3)
-_ROUGH: Final = Precision(0.0, 0)
 _PER_TIMEOUT: Final = 32
 _LEAST_PER_SITE: Final = 6
 """The operations of the open loop in a minimum election timeout, in all and at each site."""
@@ -37,7 +36,7 @@ _SETTLE_S: Final = 1.5
 
 
 class Loss(NamedTuple):
-    """The crash of the replicas at the sites ``lost``, or of the leader if there are none.
+    """The crash of the replicas at the sites ``lost``.
 
     ``timeouts`` apply unless the ``conditions`` set them. Losses with another ``stream`` have other seeds, so that
     their elections are independent.
@@ -46,26 +45,24 @@ class Loss(NamedTuple):
     demand: Demand
     deployment: Deployment
     conditions: Conditions
-    lost: Sequence[str] = ()
+    lost: Sequence[str]
     timeouts: Timeouts = DEFAULTS
     stream: int = 0
 
 
-def simulate_losses(
-    lab: Lab, topology: Topology, losses: Sequence[Loss], client_timeout_ms: float, *, rough: bool = False
-) -> list[Finished]:
-    """Return the trials of each loss: enough for precise medians, or only ``TRIALS`` for ``rough`` ones."""
+def simulate_losses(lab: Lab, topology: Topology, losses: Sequence[Loss], client_timeout_ms: float) -> list[Finished]:
+    """Return the trials of each loss, as many as precise medians need."""
     setups = [_setup(topology, loss, client_timeout_ms) for loss in losses]
 
     def planned(count: int) -> list[Run]:
         found = []
         for number, (loss, setup) in enumerate(zip(losses, setups, strict=True)):
-            first = ELECTION_TRIALS if loss.deployment.leader in loss.lost and not rough else TRIALS
+            first = ELECTION_TRIALS if loss.deployment.leader in loss.lost else TRIALS
             seeds = [1 + loss.stream * _PRECISION.most + each for each in range(max(first, count))]
             found += [_aimed(trial, loss, str(number)) for trial in probed_trials(setup, seeds)]
         return found
 
-    finished = plan_trials(lab, planned, _ROUGH if rough else _PRECISION)()
+    finished = plan_trials(lab, planned, _PRECISION)()
     if lab.has_gaps:
         raise Unfinished
     return [[pair for pair in finished if pair[0].fault == str(number)] for number in range(len(losses))]
@@ -81,8 +78,6 @@ def _setup(topology: Topology, loss: Loss, client_timeout_ms: float) -> Setup:
     """Every site gets the same load, so that a small one's downtime is as exact as a large one's."""
     deployment = msgspec.structs.replace(loss.deployment, protocols=loss.deployment.protocols[:1])
     demand = msgspec.structs.replace(loss.demand, users=dict.fromkeys(loss.demand.users, 1.0))
-    if demand.read_by == "local":  # such reads would hide that the cluster cannot commit
-        demand = msgspec.structs.replace(demand, reads=0.0)
 
     timeouts = loss.conditions.timeouts or loss.timeouts
     timeout_s = timeouts.election_timeout_ms[0] / 1000
@@ -102,7 +97,5 @@ def _setup(topology: Topology, loss: Loss, client_timeout_ms: float) -> Setup:
 
 def _aimed(trial: Run, loss: Loss, name: str) -> Run:
     """Crash the lost replicas instead of the leader. The sites are named by region, although clients are in a zone."""
-    settings = trial.settings if loss.demand.learners_forward else bypassing_learners(trial.settings)
-    if loss.lost:
-        settings = retargeted(settings, [loss.deployment.replicas.index(site) for site in loss.lost])
+    settings = retargeted(trial.settings, [loss.deployment.replicas.index(site) for site in loss.lost])
     return msgspec.structs.replace(trial, fault=name, settings=settings, sites=tuple(loss.demand.users))

@@ -32,8 +32,6 @@ from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
 
-TRIALS: Final = 3
-"""Trials per fault. A plan needs only the approximate downtime."""
 TOLERATED_RATE: Final = 0.05
 """The fraction of leader crashes that may be followed by a spurious or failed election before timeouts are raised."""
 DEFAULT_RATE: Final = 200
@@ -86,8 +84,8 @@ class Traffic(msgspec.Struct, frozen=True):
 class Validation(msgspec.Struct, frozen=True):
     """The simulated latency and downtime of a deployment, in milliseconds.
 
-    Downtime is that of the worst-hit client site, as the median over the trials. It is infinite if service did not
-    resume.
+    Each downtime is a median of the deployment's ``Failure``: of one group of users, or of the worse one. It is
+    infinite if service did not resume.
 
     - ``mean_ms``: the mean latency without a fault, with client sites weighted by their load.
     - ``leader_dies_ms``: the downtime after a leader crash. EPaxos has no leader, so the crash hits the replica at the

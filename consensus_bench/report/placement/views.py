@@ -54,7 +54,7 @@ def advised_view(plan: Plan) -> View:
 
 
 def alternative_view(plan: Plan, deployment: Deployment) -> View:
-    """The view of another listed deployment, with its own settings and its own rough simulation."""
+    """The view of another listed deployment, with its own settings and its own simulation."""
     own = plan.with_only(deployment)
     others = details(own)
     downtime = [replace(each, title="Downtime") for each in others if each.key == "downtime"]
