@@ -77,7 +77,7 @@ def test_downtime_is_that_of_all_sites_at_once(tmp_path):
 
 
 def test_unbounded_points_are_named(tmp_path):
-    found = consensus_bench.plot(study(tmp_path, mean_ms=math.inf), "clients")
+    found = consensus_bench.plot(study(tmp_path, mean_ms=math.inf, sites_mean_ms=math.inf), "clients")
     assert "Raft at clients = 2 and 8" in found.notes[-1]
 
 
