@@ -67,6 +67,14 @@ def test_a_decisive_measure_silences_the_others_only_if_it_differs(share, winner
     assert verdict([Row(condition="", label="", measures=(MEAN, in_time), cells=cells)]).winners == winners
 
 
+@pytest.mark.parametrize(("mean", "kind"), [(50, "win"), (200, "uncertain")])
+def test_an_unconfirmed_lead_in_a_decisive_measure_silences_only_the_rivals_leads(mean, kind):
+    in_time = Measure(key="share", name="share", number=str, better="higher", is_decisive=True)
+    cells = {"a": (near(mean), near(1, 0.2)), "b": (near(100), near(0.9, 0.2))}
+    found = verdict([Row(condition="", label="", measures=(MEAN, in_time), cells=cells)])
+    assert (found.kind, found.duels["b", "a"].kind) == (kind, "loss" if kind == "win" else kind)
+
+
 def test_seeds_confirm_a_lead_although_the_ranges_overlap():
     quick = Estimate(100, 50, 150, {1: 80, 2: 100, 3: 120})
     slow = Estimate(110, 60, 160, {1: 90, 2: 111, 3: 129})

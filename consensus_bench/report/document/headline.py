@@ -106,6 +106,7 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
     else:
         [main] = reasons
         quoted.remove(main)
+        quoted = _with_common_condition("", [main, *quoted])[1][1:]
         claim = _wins(found, topic.praise) if main == ranked[0] else _wins(found)
         ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.noun} is {_span(main, found.winners)}"
         yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}{_cause(main, found.winners)}."

@@ -258,6 +258,17 @@ def test_a_lasting_fault_is_decided_by_latency_only_if_it_slows_one_of_the_two(d
         assert duel(topic_of(*pair, *third, fault=SLOW_LINK).deciding_rows, "a", "b").kind == kind
 
 
+@pytest.mark.parametrize(("worst_ms", "expected"), [(1000, ["a"]), (3000, ["b"])])
+def test_the_other_sites_decide_only_a_tie_at_the_worst_hit_one(worst_ms, expected):
+    def around_one_replica(name, worst_ms, others_ms):
+        others = crashes(name, [others_ms] * 6).query("site == 'a'").assign(site="b")
+        rows = pd.concat([crashes(name, [worst_ms] * 6), others]).drop(columns="crashed")
+        return rows.assign(nearest_replica=rows["site"])
+
+    frames = [around_one_replica("a", worst_ms, 0), around_one_replica("b", 1000, 900)]
+    assert winners(*frames, fault=SLOW_LINK) == expected
+
+
 def at_two_sites(name, surviving_ms, faulty_ms, wait_ms, outages=1, has_groups=False, spares_a_site=True):
     """Site "b" loses its replica. The row of all sites sums the outages of "a"."""
     rows = behaving(name, surviving_ms, outages).assign(lost_replica=int(not spares_a_site))
