@@ -95,7 +95,7 @@ class _Violations:
 
 def _run(protocol: str, flags: dict[str, Any], hides_progress: bool) -> SoakResult:
     from consensus_bench.api.fault_injection import soak
-    from consensus_bench.lab.conduct import Interrupted
+    from consensus_bench.lab.output_folder import Interrupted
 
     violations = _Violations()
     options = flags.pop("settings")

@@ -11,14 +11,14 @@ from msgspec.structs import replace
 from consensus_bench.folder.latency_tables import check_tables, read_csv
 from consensus_bench.folder.manifest_file import SCENARIO_FILE
 from consensus_bench.folder.tables import Csv, Results
-from consensus_bench.lab.job import Job, run_scenario
-from consensus_bench.lab.lab import Lab, Notify
-from consensus_bench.lab.manifest import manifest_of, single_run_scenario
+from consensus_bench.lab.lab import Lab, Notify, Progress
+from consensus_bench.lab.manifest import RunOutcome, manifest_of, single_run_scenario
+from consensus_bench.lab.output_folder import run_scenario
 from consensus_bench.measure.limits import Measurements
 from consensus_bench.measure.metrics.definition import Metric
 from consensus_bench.measure.outcome import Finished
 from consensus_bench.scenario.command_line import command_line
-from consensus_bench.scenario.resolve import Setup, prepare
+from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.scenario.study import SETTINGS
 
@@ -44,12 +44,9 @@ class TableKind(NamedTuple):
     def measurements(self) -> Measurements:
         return Measurements(self.metrics, self._rows_in)
 
-    def plan(self, scenario: Scenario, where: str, notify: Notify) -> Job:
-        """Resolve ``scenario``."""
-        setup = prepare(scenario, where)
-        files = (self.file, "checks.json", SCENARIO_FILE)
-        labels = [entry.label for entry in setup.entries]
-        return Job(labels, lambda progress: run_scenario(self._results, setup, files, progress, notify))
+    def run(self, setup: Setup, progress: Progress, notify: Notify) -> RunOutcome:
+        """Run or resume the experiment, and write its folder."""
+        return run_scenario(self._results, setup, (self.file, "checks.json", SCENARIO_FILE), progress, notify)
 
     def command(self, scenario: Scenario) -> str:
         """Return the command line that repeats ``scenario``."""

@@ -23,8 +23,8 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
 from consensus_bench.files.output import write_atomically
+from consensus_bench.lab.lab import Store
 from consensus_bench.lab.provenance import package_hash, versions
-from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Call
 
 CONNECT_TIMEOUT_S: Final = 10
@@ -106,7 +106,7 @@ class Cluster:
                 self._pending[future] = call
                 future.add_done_callback(self._done.put)
 
-    def finish_one(self, store: Store, awaited: Call) -> Call:
+    def finish_one(self, store: Store) -> Call:
         """A task that fails does not stop the others. ``ClusterFailed`` follows the last of them."""
         import distributed
 

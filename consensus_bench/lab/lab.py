@@ -7,15 +7,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Generic, Protocol, Self, TypeAlias, TypeVar
+from types import SimpleNamespace
+from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
 
+import msgspec
+
+from consensus_bench.files.output import atomic, write_atomically
+from consensus_bench.folder.stored_runs import read_run, warn_of_damage
 from consensus_bench.folder.tables import Tables
-from consensus_bench.lab.pool import reusing_workers
-from consensus_bench.lab.store import Store
+from consensus_bench.lab.pool import cancelled, reusing_workers
 from consensus_bench.lab.workers import Call, Processes, Workers
-from consensus_bench.measure.outcome import Finished
+from consensus_bench.measure.outcome import Finished, Outcome
 from consensus_bench.measure.run import Run
+from consensus_bench.measure.simulate import simulate
 
 Progress: TypeAlias = Callable[[int, int, float], None]
 """Called at the start and after each run with (finished runs, planned runs, fraction of work done)."""
@@ -38,6 +44,8 @@ class Task(Protocol):
 
 T = TypeVar("T", bound=Task)
 R = TypeVar("R")
+Simulator: TypeAlias = Callable[[Run, Callable[[], bool]], Outcome]
+"""Executes a run, until its second argument returns true. Workers get it as a pickle."""
 
 
 class Lab:
@@ -167,11 +175,17 @@ class Lab:
         self._start(awaited)
         for first in awaited:
             while not first.is_finished:
-                call = self.workers.finish_one(self.store, first)
+                call = self._finish_one(first)
                 self._count(call)
                 if call in own:
                     yield call
                 self._report()
+
+    def _finish_one(self, awaited: Call) -> Call:
+        if awaited.is_started:
+            return self.workers.finish_one(self.store)
+        awaited.result = awaited.work(self.store, awaited.task)
+        return awaited
 
     def _count(self, call: Call) -> None:
         call.is_finished = True
@@ -184,6 +198,84 @@ class Lab:
         if self.planned and counts != self._reported:
             self._reported = counts
             self._progress(*counts, self._finished_weight / (self._weight or 1) if self._unfinished else 1.0)
+
+
+@dataclass
+class Store:
+    """The finished simulations in the folder ``path``, by a hash of input and code. Without one, it remembers nothing.
+
+    ``KEY.msgpack`` holds a result, in MessagePack because JSON cannot represent infinity. ``KEY.npy`` may hold a run's
+    operations. The result is written last and atomically. One that cannot be read counts as missing.
+    """
+
+    path: Path | None = None
+    code: str = ""
+    """The hash of the code, unless each key covers it."""
+    simulator: Simulator = simulate
+    is_closed: bool = False
+    """A closed store simulates nothing, and returns None for whatever it lacks."""
+    has_missed: bool = False
+    """Whether it has returned None."""
+
+    def closed(self) -> Store:
+        """Return a closed store with the same content."""
+        return replace(self, is_closed=True, has_missed=False)
+
+    def outcome(self, run: Run) -> Outcome | None:
+        """Return the outcome of ``run``, and simulate it first if it is missing."""
+        outcome = self.result(run.key, Outcome, lambda: self._simulated(run))
+        if outcome and self.path and outcome.source:
+            return msgspec.structs.replace(outcome, source=self._operations_file(run.key))
+        return outcome
+
+    def result(self, key: str, kind: type[R], compute: Callable[[], R]) -> R | None:
+        """Like ``outcome``, for a simulation that is no ``Run``. ``key`` must cover all inputs of ``compute``."""
+        found = self._recalled(key, kind)
+        if found is not None:
+            return found
+        if self.is_closed:
+            self.has_missed = True
+            return None
+
+        found = compute()
+        if self.path:
+            write_atomically(self.file(key), msgspec.msgpack.encode(found))
+        return found
+
+    def file(self, key: str) -> Path:
+        """Return the file that holds the result ``key``."""
+        assert self.path is not None
+        return self.path / f"{self.code[:12]}{key}.msgpack"
+
+    def _simulated(self, run: Run) -> Outcome:
+        """Return an outcome whose ``source`` says only whether a file has the operations, if there is a folder."""
+        import numpy as np
+
+        outcome = self.simulator(run, cancelled)
+        if not (run.keeps_operations and outcome.numbers):
+            return msgspec.structs.replace(outcome, source=None)
+        if self.path is None:
+            return outcome
+
+        with atomic(self._operations_file(run.key)) as new, new.open("wb") as file:
+            writer: Any = SimpleNamespace(write=file.write)  # given a real file, NumPy hides why a write failed
+            np.save(writer, outcome.operations.array)
+        return msgspec.structs.replace(outcome, source=True)
+
+    def _recalled(self, key: str, kind: type[R]) -> R | None:
+        found = read_run(self.file(key), kind) if self.path else None
+        if isinstance(found, Outcome) and found.source:
+            import numpy as np
+
+            try:
+                np.load(self._operations_file(key))
+            except (ValueError, EOFError, FileNotFoundError):
+                warn_of_damage(self._operations_file(key))
+                return None
+        return found
+
+    def _operations_file(self, key: str) -> Path:
+        return self.file(key).with_suffix(".npy")
 
 
 class Batch(Generic[T, R]):

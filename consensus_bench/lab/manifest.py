@@ -1,5 +1,4 @@
-"""Builds ``manifest.json``, which records a benchmark's settings and violations, and converts it to a
-``RunOutcome``."""
+"""Builds the entries of ``manifest.json`` that record a benchmark's settings and violations."""
 
 from __future__ import annotations
 
@@ -15,7 +14,6 @@ import msgspec
 from consensus_bench.files.input_records import given_name
 from consensus_bench.folder.etcd_database import warn_of_database
 from consensus_bench.folder.manifest_file import DEFAULT_LOAD, Violation
-from consensus_bench.lab.conduct import RunFolder
 from consensus_bench.lab.provenance import trace_manifest
 from consensus_bench.measure.metrics.plausibility import jitter_cv
 from consensus_bench.measure.operations import window_of
@@ -52,12 +50,6 @@ class RunOutcome(msgspec.Struct, frozen=True):
     def ok(self) -> bool:
         """Whether no property was violated."""
         return not self.violations
-
-
-def result_in(found: RunFolder) -> RunOutcome:
-    """Build the result from the folder's manifest."""
-    violations = msgspec.convert(found.manifest["violations"], list[Violation])
-    return RunOutcome(found.path, violations, found.manifest["undecided"], found.manifest["runs"], found.reused)
 
 
 def manifest_of(

@@ -1,4 +1,4 @@
-"""The folder of one scenario's results.
+"""The life cycle of an experiment's folder: claim it, run or resume the experiment, and publish its tables.
 
 An interrupted folder with the same scenario and code is resumed. A complete one is reused only if ``out`` names it.
 Until it is complete, ``.parts`` holds the store. The tables are written at the end, followed by the manifest, which
@@ -10,33 +10,43 @@ from __future__ import annotations
 import os
 import shutil
 import time
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
 from contextvars import ContextVar
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.files import path_exists
+from consensus_bench.contract.phases import phase
+from consensus_bench.contract.user_code import pinned, snapshots
 from consensus_bench.files.output import check_output, publish, write_atomically, write_error
+from consensus_bench.folder.etcd_database import warn_of_database
 from consensus_bench.folder.files import PROCESS_FILES, RUNS
-from consensus_bench.folder.manifest_file import MANIFEST, read_manifest, write_manifest
+from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, Violation, read_manifest, write_manifest
 from consensus_bench.folder.other_releases import how_to_continue, other_release, this_release
 from consensus_bench.folder.saved_settings import is_only_restated
 from consensus_bench.folder.tables import Results, Tables, write_tables
 from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.cluster import ClusterFailed
 from consensus_bench.lab.in_memory import is_same_setting
-from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.lab import Lab, Notify, Progress, Simulator, Store, silent
 from consensus_bench.lab.lock import is_unlocked, locked
-from consensus_bench.lab.provenance import versions
-from consensus_bench.lab.store import Simulator, Store
+from consensus_bench.lab.manifest import RunOutcome
+from consensus_bench.lab.provenance import code_state, versions
+from consensus_bench.lab.workers import Processes, Workers
+from consensus_bench.measure.limits import Limit, LimitCaveats
 from consensus_bench.measure.simulate import simulate
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+from consensus_bench.scenario.ignored import ignored_settings, warn_of
 from consensus_bench.scenario.input_names import with_given_names
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.scenario.scenario_file import saved_text
 
 FOLDER: Final = ".parts"
 _CLAIM: Final = "run.json"
@@ -44,6 +54,134 @@ _STORE_FILES: Final = ("*.msgpack", "*.npy", "*.new")
 _FILES: Final = (*_STORE_FILES, _CLAIM)
 _reporting: Final[ContextVar[list[OutputFolder] | None]] = ContextVar("reporting", default=None)
 """Inside ``resuming_reports``, the folders that were used."""
+R = TypeVar("R")
+R_contra = TypeVar("R_contra", contravariant=True)
+
+
+class Job(NamedTuple):
+    """An experiment whose settings are valid and whose tasks are planned. Nothing has been written yet."""
+
+    protocols: list[str]
+    """The labels to which a limit may refer."""
+    run: Callable[[Progress], RunOutcome]
+    """Executes the unfinished tasks and writes the tables. Raises ``Interrupted`` after Ctrl-C."""
+    check_limits: Callable[[list[Limit]], LimitCaveats | None] = lambda _limits: None
+    """Raises ``ConfigError`` if these settings do not measure a limited metric."""
+    is_shard: bool = False
+    """Whether other processes may contribute runs to the folder."""
+
+
+def planner(
+    run: Callable[[Setup, Progress, Notify], RunOutcome],
+    check_limits: Callable[[list[Limit], Setup], LimitCaveats | None] = lambda _limits, _setup: None,
+) -> Callable[[Setup, str, Notify], Job]:
+    """Return the function that plans a kind for which a ``Setup`` is plan enough."""
+
+    def plan(setup: Setup, _where: str, notify: Notify) -> Job:
+        labels = [entry.label for entry in setup.entries]
+        return Job(labels, lambda progress: run(setup, progress, notify), lambda limits: check_limits(limits, setup))
+
+    return plan
+
+
+Experiment: TypeAlias = Callable[[Setup, Lab], Results | None]
+"""Asks the lab for runs and returns their tables, or None if a closed lab has too few."""
+
+
+def run_scenario(
+    experiment: Experiment, setup: Setup, files: Sequence[str], progress: Progress = silent, notify: Notify = None
+) -> RunOutcome:
+    """Run or resume ``experiment`` in the scenario's folder, which may get the ``files``."""
+    scenario = setup.scenario
+    warn_of(ignored_settings(setup).values())
+    warn_of_database(setup)
+
+    saved: Tables = {SCENARIO_FILE: saved_text(scenario)}
+    inputs = UsedInputs.of(setup)
+    folder = OutputFolder(
+        scenario.name, scenario.identity(), code_state(setup), scenario.out, files, saved=saved, inputs=inputs
+    )
+    workers = Processes(scenario.jobs)
+    return conduct(partial(experiment, setup), folder, workers, progress, notify, folder.draft).outcome
+
+
+def conduct(
+    experiment: Callable[[Lab], R],
+    folder: Folder[R],
+    workers: Workers,
+    progress: Progress = silent,
+    notify: Notify = None,
+    draft: Callable[[Tables], Path] | None = None,
+) -> RunFolder:
+    """Run or resume ``experiment`` in ``folder``, unless that is complete.
+
+    After Ctrl-C, the experiment is called once more with a closed lab, so that the same code makes the partial tables.
+    Then ``Interrupted`` is raised.
+    """
+    if folder.is_complete():
+        return RunFolder(folder.path, read_manifest(folder.path) or {}, reused=True)
+
+    stop: BaseException | None = None
+    with folder.opened() as store, pinned(snapshots()):
+        try:
+            with Lab(store, workers, progress, notify, draft) as lab:
+                results = experiment(lab)
+        except (KeyboardInterrupt, ClusterFailed) as error:
+            stop = error
+            lab = Lab(store.closed())
+            results = experiment(lab)
+        with phase("writing the tables"):
+            folder.finish(results, lab)
+
+    if isinstance(stop, ClusterFailed):
+        kept = f"{lab.finished:,} of {lab.planned:,} runs are finished and kept in {folder.path}"
+        raise ClusterFailed(f"{stop}; {kept}; the same command resumes, also without --dask") from stop
+    if stop:
+        raise Interrupted(folder.path, lab.finished, lab.planned) from None
+    return RunFolder(folder.path, read_manifest(folder.path) or {}, reused=False)
+
+
+class Interrupted(KeyboardInterrupt):
+    """Raised on Ctrl-C. ``folder`` holds ``finished`` of the ``planned`` runs. Repeating the command runs the rest."""
+
+    def __init__(self, folder: Path, finished: int, planned: int) -> None:
+        super().__init__(f"{finished} of {planned} runs are finished and kept in {folder}")
+        self.folder = folder
+        self.finished = finished
+        self.planned = planned
+
+
+class RunFolder(NamedTuple):
+    """The folder of an experiment that has ended. ``reused`` is true if it was complete before."""
+
+    path: Path
+    manifest: dict[str, Any]
+    reused: bool
+
+    @property
+    def outcome(self) -> RunOutcome:
+        """The checks of a benchmark."""
+        violations = msgspec.convert(self.manifest["violations"], list[Violation])
+        return RunOutcome(self.path, violations, self.manifest["undecided"], self.manifest["runs"], self.reused)
+
+
+class Folder(Protocol[R_contra]):
+    """Where an experiment keeps its runs, and what it returns."""
+
+    @property
+    def path(self) -> Path: ...
+
+    def is_complete(self) -> bool:
+        """Whether the folder already has all results of this scenario and code."""
+        ...
+
+    def opened(self) -> AbstractContextManager[Store]:
+        """Lock the folder and yield its store. Raises ``ConfigError`` if it is in use, or holds anything else."""
+        ...
+
+    def finish(self, results: R_contra, lab: Lab) -> None:
+        """Write the ``results`` and the manifest. They are partial if the lab is closed."""
+        ...
 
 
 class Claim(msgspec.Struct, frozen=True):
@@ -76,7 +214,7 @@ def resuming_reports() -> Iterator[None]:
 
 
 class OutputFolder:
-    """Implements ``conduct.Folder`` for an experiment that returns ``Results``, or None if too few runs are finished.
+    """Implements ``Folder`` for an experiment that returns ``Results``, or None if too few runs are finished.
 
     ``scenario`` and ``code["sha256"]`` identify the experiment. ``out`` overrides the default folder, which is named
     after the time and ``name``. ``files`` lists all possible outputs. ``saved`` are the files that describe the

@@ -8,12 +8,14 @@ from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from queue import SimpleQueue
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from consensus_bench.lab.cpu_limit import pool_size
 from consensus_bench.lab.pool import open_pool
-from consensus_bench.lab.store import Store
 from consensus_bench.measure.run import Stopped
+
+if TYPE_CHECKING:
+    from consensus_bench.lab.lab import Store
 
 
 @dataclass(eq=False, slots=True)
@@ -35,11 +37,11 @@ class Workers(Protocol):
         ...
 
     def start(self, store: Store, calls: Sequence[Call]) -> None:
-        """Queue ``calls`` in their order, and mark them as started. They may instead be left to ``finish_one``."""
+        """Queue ``calls`` in their order, and mark them as started. The lab executes those that stay unmarked."""
         ...
 
-    def finish_one(self, store: Store, awaited: Call) -> Call:
-        """Return the next call to finish, with its result. That is ``awaited`` if it has not been started."""
+    def finish_one(self, store: Store) -> Call:
+        """Return the next call to finish, with its result."""
         ...
 
     def stop(self) -> None:
@@ -74,11 +76,7 @@ class Processes:
                 self._pending[future] = call
                 future.add_done_callback(self._done.put)
 
-    def finish_one(self, store: Store, awaited: Call) -> Call:
-        if not awaited.is_started:
-            awaited.result = awaited.work(store, awaited.task)
-            return awaited
-
+    def finish_one(self, store: Store) -> Call:
         with self._stopping_on_error():
             future = self._done.get()
             call = self._pending.pop(future)

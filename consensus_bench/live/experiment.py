@@ -23,12 +23,11 @@ from consensus_bench.folder.latency_tables import check_tables, conflict_table, 
 from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, read_manifest
 from consensus_bench.folder.tables import Csv, Results
 from consensus_bench.folder.used_inputs import UsedInputs
-from consensus_bench.lab.conduct import conduct
 from consensus_bench.lab.cpu_limit import cores
 from consensus_bench.lab.hashed_code import LIVE, hash_running
 from consensus_bench.lab.lab import Lab, Progress, silent
-from consensus_bench.lab.manifest import RunOutcome, manifest_of, result_in
-from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.manifest import RunOutcome, manifest_of
+from consensus_bench.lab.output_folder import OutputFolder, conduct
 from consensus_bench.lab.provenance import code_hash, code_state_of
 from consensus_bench.lab.workers import Processes
 from consensus_bench.live.deviation import COLUMNS, deviations
@@ -81,7 +80,7 @@ def run_live(live: LiveSetup, progress: Progress = silent) -> RunOutcome:
         scenario.name, identity, code, scenario.out, outputs, saved={SCENARIO_FILE: to_toml(saved)},
         inputs=UsedInputs.of(live.simulated), simulator=_LiveClusters(live.etcd),
     )  # fmt: skip
-    return result_in(conduct(partial(_beside_simulation, live, folder), folder, Processes(scenario.jobs), progress))
+    return conduct(partial(_beside_simulation, live, folder), folder, Processes(scenario.jobs), progress).outcome
 
 
 def _beside_simulation(live: LiveSetup, folder: OutputFolder, lab: Lab) -> Results | None:

@@ -23,7 +23,7 @@ from consensus_bench.api import tables
 from consensus_bench.api.kinds import KINDS, Experiment, experiment
 from consensus_bench.api.running import run_experiment
 from consensus_bench.cli import group
-from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.measure.limits import metrics_of
 
 SITES = ["us-east-1", "us-west-2", "eu-west-1"]

@@ -14,7 +14,7 @@ from released import invoke
 
 from consensus_bench.cli import group
 from consensus_bench.lab import cpu_limit
-from consensus_bench.lab.workers import Processes
+from consensus_bench.lab.lab import Lab
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.report import load
 
@@ -104,7 +104,7 @@ def test_a_long_example_starts(command, monkeypatch):
     def stop(*_):
         raise Started
 
-    monkeypatch.setattr(Processes, "finish_one", stop)
+    monkeypatch.setattr(Lab, "_finish_one", stop)
     if "--dask" in command:  # the example's scheduler does not exist
         command = command[: command.index("--dask")]
     if command[0] == "study" and "--kind" not in command:  # test_study_command.py covers this kind's time estimate

@@ -17,8 +17,7 @@ from consensus_bench.cli.bar import LaidOut
 from consensus_bench.contract.phases import phase, showing_phases
 from consensus_bench.experiments.comparison.early_scorecard import early_scorecard
 from consensus_bench.folder.tables import Results
-from consensus_bench.lab.conduct import Interrupted, conduct
-from consensus_bench.lab.output_folder import OutputFolder
+from consensus_bench.lab.output_folder import Interrupted, OutputFolder, conduct
 from consensus_bench.lab.workers import Processes
 
 

@@ -13,7 +13,7 @@ from blank_figures import skip_rendering
 from released import invoke
 
 from consensus_bench.cli import group
-from consensus_bench.lab.workers import Processes
+from consensus_bench.lab.lab import Lab
 from tools.results import readme, versions
 from tools.website import pictures
 
@@ -67,7 +67,7 @@ def test_a_command_of_the_readme_works(line: str, monkeypatch: pytest.MonkeyPatc
     assert command is not None
     command.make_context(name, list(args))  # click consumes the list
     if name == "compare" and "lib-" not in line:  # a library needs its toolchain and a build
-        monkeypatch.setattr(Processes, "finish_one", stop)
+        monkeypatch.setattr(Lab, "_finish_one", stop)
         with pytest.raises(Started):
             invoke(name, *args, "--jobs", "1")
 

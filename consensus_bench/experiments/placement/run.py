@@ -17,9 +17,8 @@ from consensus_bench.folder.plan.results import Plan
 from consensus_bench.folder.plan.system_settings import SYSTEMS
 from consensus_bench.folder.tables import Results, Tables
 from consensus_bench.folder.used_inputs import UsedInputs
-from consensus_bench.lab.conduct import conduct
 from consensus_bench.lab.lab import Lab, Progress
-from consensus_bench.lab.output_folder import OutputFolder, check_folder_matches
+from consensus_bench.lab.output_folder import OutputFolder, check_folder_matches, conduct
 from consensus_bench.lab.provenance import code_state_of, sources_hash
 from consensus_bench.lab.workers import Processes
 from consensus_bench.scenario.placement import Deployment

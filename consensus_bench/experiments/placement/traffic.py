@@ -20,8 +20,7 @@ from consensus_bench.experiments.placement.simulate import Unfinished, bypassing
 from consensus_bench.folder.plan.etcd_timeout import MONTH
 from consensus_bench.folder.plan.results import Flows, Traffic
 from consensus_bench.inputs.latency.loading import named_region
-from consensus_bench.lab.lab import Lab
-from consensus_bench.lab.store import Store
+from consensus_bench.lab.lab import Lab, Store
 from consensus_bench.measure.traffic import CountedRun, Flow, bytes_per_operation
 from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.placement import Demand, Deployment, region_of

@@ -23,7 +23,7 @@ from consensus_bench.checking.soak.scenarios import Fixed
 from consensus_bench.cli import main
 from consensus_bench.cli.soak import command
 from consensus_bench.contract import PropertyViolated
-from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.scenario.scenario import Scenario
 
 

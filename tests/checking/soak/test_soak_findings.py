@@ -22,7 +22,7 @@ from consensus_bench.checking.soak.pairs import Combination
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.cli import running
 from consensus_bench.contract import ConfigError
-from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.report.document.blocks import texts_in
 
 MINI_RAFT = f"{ROOT / 'docs/examples/mini_raft.py'}:MiniRaft"

@@ -11,7 +11,7 @@ import pytest
 import consensus_bench
 from consensus_bench.api.scenarios import Source
 from consensus_bench.contract import ConfigError
-from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover, make_failover
 

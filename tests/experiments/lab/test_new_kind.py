@@ -11,7 +11,7 @@ from four_sites import data_with
 import consensus_bench
 from consensus_bench.api.running import run_experiment
 from consensus_bench.experiments.table_kinds import TABLE_KINDS
-from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
 from tools.results.pages import ROOT
 

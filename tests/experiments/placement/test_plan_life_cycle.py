@@ -6,7 +6,7 @@ from four_sites import TABLE
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.folder.manifest_file import read_manifest
-from consensus_bench.lab.conduct import Interrupted
+from consensus_bench.lab.output_folder import Interrupted
 
 pytestmark = pytest.mark.slow
 

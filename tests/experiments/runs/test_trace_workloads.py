@@ -17,8 +17,8 @@ from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.folder.manifest_file import read_manifest
-from consensus_bench.lab.conduct import Interrupted
 from consensus_bench.lab.manifest import manifest_settings
+from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.report.load import load
