@@ -103,4 +103,5 @@ def _loss(deployment: Deployment, conditions: Conditions, lost: Sequence[str], c
 def _downtime(finished: Finished) -> SystemDowntime:
     impacts = (outcome.impact for _, outcome in finished)
     samples_ms = sorted(max(map(downtime_of, each.outages.values())) if each else math.inf for each in impacts)
-    return SystemDowntime(quantile(samples_ms, 0.5), quantile(samples_ms, 0.9), len(finished), violated_in(finished))
+    median_ms, p90_ms = (quantile(samples_ms, share) for share in (0.5, 0.9))
+    return SystemDowntime(median_ms, p90_ms, len(finished), violated_in(finished), trials_ms=tuple(samples_ms))

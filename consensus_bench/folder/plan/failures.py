@@ -15,6 +15,7 @@ class UserDowntime(msgspec.Struct, frozen=True):
     share: float
     median_ms: float
     worst_ms: float
+    trials_ms: tuple[float, ...] = ()
 
 
 class NextLeader(msgspec.Struct, frozen=True):

@@ -94,6 +94,7 @@ class Validation(msgspec.Struct, frozen=True):
     - ``region_dies_ms``, ``worst_region``: the largest value in ``downtime_ms``, and its region.
     - ``other_sites_ms``, ``crashed_site_ms``: for each region, and for a leader crash under the key "leader", the
       downtime of the sites whose nearest replica survived, and of the rest. A key is missing if there is no such site.
+    - ``other_sites_trials_ms``, ``crashed_site_trials_ms``: the trials behind these two.
     - ``violated``: the names of the violated properties.
     - ``read_ms``, ``write_ms``: the mean latency of each kind of operation that the load has.
     - ``p99_ms``: the p99 of each, or None if it has too few samples.
@@ -110,6 +111,8 @@ class Validation(msgspec.Struct, frozen=True):
     read_ms: float | None = None
     write_ms: float | None = None
     p99_ms: dict[str, float | None] = {}
+    other_sites_trials_ms: dict[str, tuple[float, ...]] = {}
+    crashed_site_trials_ms: dict[str, tuple[float, ...]] = {}
 
 
 class RoleEffect(msgspec.Struct, frozen=True):

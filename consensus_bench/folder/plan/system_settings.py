@@ -91,6 +91,7 @@ class SystemDowntime(msgspec.Struct, frozen=True):
     trials: int
     violated: tuple[str, ...] = ()
     users: Failure | None = None
+    trials_ms: tuple[float, ...] = ()
 
 
 class SystemSettings(msgspec.Struct, frozen=True):

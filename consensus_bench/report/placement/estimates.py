@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from msgspec.structs import replace
+
 from consensus_bench.measure.metrics.latency import rounded
-from consensus_bench.report.estimates import exact
-from consensus_bench.report.model import ALL_SITES, Measure, Row, Topic
+from consensus_bench.report.estimates import exact, of_trials
+from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 
 _Data: TypeAlias = Mapping[str, Any]
 _UNBOUNDED_IF_NULL: Final = ("mean_ms", "after_ms", "median_ms", "p90_ms", "worst_ms", "region_dies_ms")
+_QUANTILES: Final = {"median_ms": 0.5, "other_sites_ms": 0.5, "crashed_site_ms": 0.5, "p90_ms": 0.9}
 _LATENCIES: Final = ("mean_ms", "worst_ms", "p99_ms", "read_ms", "write_ms", "after_ms", "default_client_mean_ms")
 _TRAFFIC: Final = ("gb_per_million_writes", "cross_zone_gb_per_million_writes", "usd_per_million_writes")
 _ROLES: Final = (*_LATENCIES, "gb_per_million_operations", "usd_per_million_operations")
@@ -23,17 +26,26 @@ class _Subject(NamedTuple):
     protocol: str
     where: _Data
 
-    def row(self, condition: str, values: _Data, site: str = ALL_SITES) -> Row:
+    def row(self, condition: str, values: _Data, site: str = ALL_SITES, trials_ms: Sequence[float | None] = ()) -> Row:
         """JSON has null for infinity, and also for what does not apply."""
         known = {key: value for key, value in values.items() if value is not None or key in _UNBOUNDED_IF_NULL}
         return Row(
             condition=condition,
             label=condition,
             measures=tuple(Measure(key=key, name=key, number=rounded) for key in known),
-            cells={self.protocol: tuple(exact(math.inf if value is None else value) for value in known.values())},
+            cells={self.protocol: tuple(_estimate(key, value, trials_ms) for key, value in known.items())},
             site=site,
             where=self.where,
         )
+
+
+def _estimate(key: str, value: float | None, trials_ms: Sequence[float | None]) -> Estimate:
+    """A quantile of trials has their range. Any other number is computed, or comes from a single run."""
+    value = math.inf if value is None else value
+    if key not in _QUANTILES or not trials_ms:
+        return exact(value)
+    found = of_trials({trial: math.inf if ms is None else ms for trial, ms in enumerate(trials_ms)}, _QUANTILES[key])
+    return replace(found, value=value, low=min(found.low, value), high=max(found.high, value))
 
 
 def plan_topic(data: _Data) -> Topic:
@@ -61,9 +73,10 @@ def _deployment(plan: _Data) -> Iterator[Row]:
 
     tails = {f"{kind}_p99_ms": ms for kind, ms in simulated.get("p99_ms", {}).items()}
     yield subject.row("simulated", _only(simulated, ("mean_ms", "read_ms", "write_ms", "region_dies_ms")) | tails)
-    for key in ("other_sites_ms", "crashed_site_ms"):
-        for lost, ms in simulated.get(key, {}).items():
-            yield subject.row(f"loss of {lost}", {key: math.inf if ms is None else ms})
+    for users in ("other_sites", "crashed_site"):
+        for lost, ms in simulated.get(f"{users}_ms", {}).items():
+            trials_ms = simulated.get(f"{users}_trials_ms", {}).get(lost, ())
+            yield subject.row(f"loss of {lost}", {f"{users}_ms": math.inf if ms is None else ms}, trials_ms=trials_ms)
 
 
 def _of_advice(data: _Data, advised: _Subject) -> Iterator[Row]:
@@ -73,7 +86,7 @@ def _of_advice(data: _Data, advised: _Subject) -> Iterator[Row]:
         condition = f"{each['system']}: leader crash"
         downtime = each.get("downtime") or {}
         yield advised.row(each["system"], _only(each, ("heartbeat_ms", "election_timeout_ms")))
-        yield advised.row(condition, _only(downtime, ("median_ms", "p90_ms")))
+        yield advised.row(condition, _only(downtime, ("median_ms", "p90_ms")), trials_ms=downtime.get("trials_ms", ()))
         yield from _failure(advised, condition, downtime.get("users") or {})
 
     system = data.get("system") or {}
@@ -88,7 +101,9 @@ def _of_advice(data: _Data, advised: _Subject) -> Iterator[Row]:
 
 def _failure(subject: _Subject, condition: str, failure: _Data) -> Iterator[Row]:
     for users in ("lost_users", "other_users"):
-        yield subject.row(f"{condition}, {users}", _only(failure.get(users) or {}, ("median_ms", "worst_ms", "share")))
+        downtime = failure.get(users) or {}
+        values = _only(downtime, ("median_ms", "worst_ms", "share"))
+        yield subject.row(f"{condition}, {users}", values, trials_ms=downtime.get("trials_ms", ()))
     for each in failure.get("next_leaders", ()):
         yield subject.row(f"{condition}, next leader", _only(each, ("wins", "write_ms")), each["site"])
 
