@@ -61,7 +61,7 @@ def test_a_class_defined_in_a_notebook_can_be_benchmarked(tmp_path: Path) -> Non
     NotebookClient(notebook, timeout=300, resources={"metadata": {"path": str(tmp_path)}}).execute(env=environment)
     for cell in notebook.cells[-2:]:
         shown = cell.outputs[-1].data["text/html"]
-        assert ">passed<" in shown and "fixed-primary" in shown and "<svg" in shown
+        assert "checks passed" in shown and "fixed-primary" in shown and "<svg" in shown
     (kept,) = (tmp_path / "results/runs/protocols").iterdir()
     assert find_protocol(f"{kept}:FixedPrimary").__name__ == "FixedPrimary"
     assert "started" not in kept.read_text(encoding="utf-8")
@@ -119,7 +119,7 @@ def test_every_kind_of_run_loads_and_displays_its_summary(tmp_path: Path, monkey
     folders = {
         run_folder.write(tmp_path / "compare"): "passed",
         Path(shutil.copytree(OLDER / "failover", tmp_path / "failover")): "the leader crashes",
-        tmp_path / "elections": "20 trials",
+        tmp_path / "elections": "trials without a leader",
         tmp_path / "soak": "no violation",
     }
     for folder, shown in folders.items():

@@ -26,5 +26,5 @@ def test_each_combination_has_the_latencies_of_failover(fault, reads, tmp_path, 
     even, uneven = study.scores[columns].to_numpy()
     assert uneven == pytest.approx(alone.scores[columns].to_numpy()[0], rel=1e-4)
     assert even != pytest.approx(uneven, rel=0.01)
-    details = [study.run.table(study.run.scored[name]).rows[1][-1] for name in columns]
-    assert details == [f"{ms:.1f}" for ms in uneven]
+    reported = study.estimates.query("site == 'ALL'")["value"].tolist()
+    assert [pytest.approx(ms, rel=1e-4) in reported for ms in uneven] == [True] * len(columns)
