@@ -17,11 +17,12 @@ from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Ta
 from consensus_bench.report.document.screens import legend
 from consensus_bench.report.document.terminal import print_document
 from consensus_bench.report.formatting import display_name
-from consensus_bench.report.notes import as_notes
+from consensus_bench.report.notes import as_notes, notes_among
 from consensus_bench.report.study.charts import PageChart
 from consensus_bench.report.study.configuration import configuration
 from consensus_bench.report.study.export import write_frame
 from consensus_bench.report.study.folder import StudyReport, read_study
+from consensus_bench.report.study.notes import doubt_notes
 from consensus_bench.report.study.scores import Score
 from consensus_bench.report.study.tables import score_table, site_tables, verdict_table
 
@@ -99,7 +100,7 @@ def _figures(charts: Sequence[PageChart], section: str) -> list[Block]:
 
 
 def _each_combination(study: StudyReport) -> list[Block]:
-    """Return the verdicts with their details or, if there are many, with the deciding values alone."""
+    """Return the verdicts with their details and notes or, if there are many, with the deciding values alone."""
     if len(study.points) > _MAX_DETAILED:
         table = study.brief_table(study.points[:_MAX_VERDICTS])
         part = f", at the first {_MAX_VERDICTS:,} combinations" if len(study.points) > _MAX_VERDICTS else ""
@@ -108,7 +109,11 @@ def _each_combination(study: StudyReport) -> list[Block]:
         return []
 
     topics = {study.labels(point): each.topic for point, each in study.combinations.items()}
-    return [verdict_table(study.shown, topics, study.protocols)]
+    notes = {labels: [*doubt_notes(topic), *notes_among(topic.notes)] for labels, topic in topics.items()}
+    general = {*study.qualifications}
+    lines = [[*labels, note] for labels, own in notes.items() for note in own if note not in general]
+    columns = [*study.shown, "note"]
+    return [verdict_table(study.shown, topics, study.protocols), Table("", columns, lines, len(columns))]
 
 
 def _section(study: StudyReport, section: str, charts: Sequence[PageChart]) -> Part:
