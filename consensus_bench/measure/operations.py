@@ -159,6 +159,11 @@ class Operations:
         return self._has(self.given_up_ns)
 
     @property
+    def is_lost(self) -> Mask:
+        """Whether a client that is still there got no response."""
+        return ~self.is_answered & ~self.is_given_up
+
+    @property
     def is_local_read(self) -> Mask:
         """Whether a replica served the operation from its own store, possibly with a stale value."""
         return self._has(self.staleness_ns)

@@ -141,7 +141,7 @@ def silence_ms(run: SiteRun) -> float:
 
 def unanswered(run: SiteRun) -> int:
     """The number of operations without a response, excluding those of crashed clients."""
-    return int((~run.operations.is_answered & ~run.operations.is_given_up).sum())
+    return int(run.operations.is_lost.sum())
 
 
 def given_up(run: SiteRun) -> int:

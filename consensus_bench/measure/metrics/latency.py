@@ -249,7 +249,7 @@ def pooled(samples: Sequence[LatencySamples]) -> LatencySamples:
     )
 
 
-def survival_curve(elapsed_ns: Integers, completed: Mask) -> tuple[Integers, NDArray[np.float64]]:
+def _survival_curve(elapsed_ns: Integers, completed: Mask) -> tuple[Integers, NDArray[np.float64]]:
     """The sorted samples and the Kaplan-Meier estimate of the survival function at each."""
     import numpy as np
 
@@ -280,19 +280,13 @@ def summarise(sample: LatencySamples) -> Latencies:
     return Latencies(len(sample.latency_ns), *values, stuck_share)  # type: ignore[call-arg]  # one value per field
 
 
-def weighted_percentile_ms(samples: Sequence[LatencySamples], shares: Sequence[float], percentile: float) -> float:
-    """Return a percentile of the mixture in which each of ``samples`` has its share, however many operations it has.
-
-    The result is infinite if the percentile falls among stuck operations. At least one sample must have operations.
-    """
-    [ms] = weighted_percentiles_ms(samples, shares, [percentile])
-    return ms
-
-
 def weighted_percentiles_ms(
     samples: Sequence[LatencySamples], shares: Sequence[float], percentiles: Iterable[float]
 ) -> list[float]:
-    """Like ``weighted_percentile_ms``, for several percentiles of one mixture."""
+    """Return percentiles of the mixture in which each of ``samples`` has its share, however many operations it has.
+
+    A percentile that falls among stuck operations is infinite. At least one sample must have operations.
+    """
     latency_ns, reached = mixture_curve(samples, shares)
     ranks = [int((reached < percentile - ROUNDING).sum()) for percentile in percentiles]
     return [int(latency_ns[rank]) / NS_PER_MS if rank < len(latency_ns) else math.inf for rank in ranks]
@@ -308,7 +302,7 @@ def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) ->
     for sample, share in zip(samples, shares, strict=True):
         if not len(sample.elapsed_ns):
             continue
-        ordered, survival = latency_curve(sample)
+        ordered, survival = _latency_curve(sample)
         times.append(ordered)
         masses.append(-share * np.diff(survival, prepend=1.0))
         total_share += share
@@ -318,15 +312,15 @@ def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) ->
     return latency_ns[order], np.concatenate(masses)[order].cumsum() / total_share
 
 
-def latency_curve(sample: LatencySamples) -> tuple[Integers, NDArray[np.float64]]:
-    """Return the ``survival_curve`` of the completed operations or, if some are stuck, of the censored samples."""
+def _latency_curve(sample: LatencySamples) -> tuple[Integers, NDArray[np.float64]]:
+    """Return the ``_survival_curve`` of the completed operations or, if some are stuck, of the censored samples."""
     is_censored = not len(sample.latency_ns)
     if len(sample.elapsed_ns) and not is_censored:
         _, stuck_share = _summary_ms(sample.elapsed_ns, sample.completed, rising=sample.rising)
         is_censored = stuck_share > 0
     if is_censored:
-        return survival_curve(sample.elapsed_ns, sample.completed)
-    return survival_curve(sample.latency_ns, sample.latency_ns >= 0)
+        return _survival_curve(sample.elapsed_ns, sample.completed)
+    return _survival_curve(sample.latency_ns, sample.latency_ns >= 0)
 
 
 def _summary_ms(elapsed_ns: Integers, completed: Mask, *, rising: bool) -> tuple[list[float], float]:
@@ -336,7 +330,7 @@ def _summary_ms(elapsed_ns: Integers, completed: Mask, *, rising: bool) -> tuple
     """
     import numpy as np
 
-    ordered, survival = survival_curve(elapsed_ns, completed)
+    ordered, survival = _survival_curve(elapsed_ns, completed)
     ranks = [int((survival > 1 - percentile + ROUNDING).sum()) for percentile in PERCENTILES]
     longest_ns = int(ordered[-1])
     unfinished = float(survival[-1])

@@ -206,12 +206,8 @@ def _waits(operations: Operations, window: Window, fault_ns: int) -> _Waits:
     import numpy as np
 
     due_ns = operations.due_ns
-    is_answered = operations.is_answered
-    is_given_up = operations.is_given_up
-    is_lost = ~is_answered & ~is_given_up
-
-    unanswered_end_ns = np.where(is_given_up, operations.given_up_ns, window.end_ns)
-    ended_ns = np.where(is_answered, operations.answered_ns, unanswered_end_ns)
+    is_lost = operations.is_lost
+    ended_ns = np.where(is_lost, window.end_ns, operations.ending_ns)
     is_concerned = (due_ns >= fault_ns) | (ended_ns >= fault_ns)
     is_delayed = ended_ns - due_ns > DELAYED_NS
     waits_ms = np.where(is_lost, np.inf, (ended_ns - due_ns) / NS_PER_MS)
@@ -223,7 +219,7 @@ def _waits(operations: Operations, window: Window, fault_ns: int) -> _Waits:
         concerned=int(is_concerned.sum()),
         waited=int((is_concerned & is_delayed).sum()),
         failed=int(is_lost.sum()),
-        given_up=int(is_given_up.sum()),
+        given_up=int(operations.is_given_up.sum()),
         longest_ms=float(waits_ms[is_concerned].max(initial=0)),
         delayed_share=delayed_share,
     )

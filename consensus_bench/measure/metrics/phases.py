@@ -5,15 +5,12 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
 from consensus_bench.measure.metrics.latency import NS_PER_MS
 from consensus_bench.measure.operations import Operations
-
-if TYPE_CHECKING:
-    from consensus_bench.measure.operations import Mask
 
 _Events: TypeAlias = Sequence[tuple[int, int]]
 """Suspicions or elections, each as a time and a replica."""
@@ -129,7 +126,8 @@ def first_commit_ns(
     """
     committed_ns = operations.committed_ns
     serves_ns = next((at_ns for at_ns in first_commits_ns if at_ns >= elected_ns), math.inf)
-    is_stored = is_old_retry(operations, fault_ns) & (committed_ns == operations.executed_ns)
+    is_old_retry = (operations.due_ns < fault_ns) & operations.is_retried
+    is_stored = is_old_retry & (committed_ns == operations.executed_ns)
     is_repeated = is_stored & (committed_ns < serves_ns)
     after = committed_ns[(committed_ns >= elected_ns) & ~is_repeated]
     return int(after.min()) if len(after) else None
@@ -140,9 +138,3 @@ def served_until_ms(operations: Operations, fault_ns: int, elected_ms: float) ->
     is_new = (operations.due_ns >= fault_ns) & (operations.attempts == 1)
     responses_ms = (operations.answered_ns[is_new] - fault_ns) / NS_PER_MS
     return float(responses_ms[responses_ms < elected_ms].max(initial=0))
-
-
-def is_old_retry(operations: Operations, fault_ns: int) -> Mask:
-    """Select the retried operations from before a fault. A replica that has executed one responds without a leader."""
-    selected: Mask = (operations.due_ns < fault_ns) & operations.is_retried
-    return selected

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -11,7 +10,8 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.measure.metrics.definition import Metric
-from consensus_bench.measure.metrics.latency import NS_PER_MS, ROUNDING
+from consensus_bench.measure.metrics.intervals import quantile
+from consensus_bench.measure.metrics.latency import NS_PER_MS
 from consensus_bench.measure.operations import Operations
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.verification.local_reads import Staleness, selects_local_reads
@@ -86,10 +86,10 @@ def _pooled(runs: Sequence[LocalReads]) -> StalenessSummary:
     import numpy as np
 
     staleness_ns, outdated = np.hstack(runs)
-    ordered = np.sort(staleness_ns)
-    if not len(ordered):
+    ordered = np.sort(staleness_ns).tolist()
+    if not ordered:
         return StalenessSummary(0)
-    p50, p99, most = (int(ordered[math.ceil(q * len(ordered) - ROUNDING) - 1]) / NS_PER_MS for q in (0.5, 0.99, 1))
+    p50, p99, most = (quantile(ordered, share) / NS_PER_MS for share in (0.5, 0.99, 1))
     return StalenessSummary(len(ordered), p50, p99, most, float(outdated.mean()))
 
 

@@ -176,11 +176,6 @@ def mean_by_share(
     return means.where(is_minor(sums["missing"], sums["share"]))
 
 
-def weighted(sites: Sequence[LatencySamples], shares: Sequence[float], together: Latencies) -> dict[str, float]:
-    """Return the ``weighted_statistics`` of a single run."""
-    return weighted_statistics([sites], shares, together)
-
-
 def weighted_statistics(runs: _Runs, shares: Sequence[float], together: Latencies) -> dict[str, float]:
     """Return the statistics of ``runs`` under the names in ``WEIGHTED``.
 
@@ -232,19 +227,10 @@ def _mixture(runs: _Runs, shares: Sequence[float]) -> tuple[list[LatencySamples]
     return samples, _weights(counts, shares)[counts > 0].tolist()
 
 
-def weighted_by_kind(
-    sites: Sequence[Mapping[str, LatencySamples]], shares: Sequence[float], together: Mapping[str, Latencies]
-) -> dict[str, float]:
-    """Like ``weighted``, with the variants for each kind of operation that ``together`` has."""
-    kinds = [kind for kind in together if kind]
-    found = for_each_kind(kinds, lambda kind: weighted([site[kind] for site in sites], shares, together[kind]))
-    return {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
-
-
 def weighted_in_run(
     operations: Operations, window: Window, metric: Metric, shares: Sequence[float]
 ) -> dict[str, float]:
-    """Return ``weighted_by_kind`` for the operations of one run of a sweep.
+    """Return the ``weighted_statistics`` of one run of a sweep, with their variants for each kind of operation.
 
     Such a run may be hardly longer than an operation of its slowest site, whose own samples would then look stuck.
     Whether operations are stuck is therefore decided for all sites together.
@@ -256,7 +242,12 @@ def weighted_in_run(
     sites = [samples_by_kind(operations.at_site(n), window, metric, kinds) for n in range(len(shares))]
     if not together[""].stuck_share:
         sites = [{kind: _uncensored(sample) for kind, sample in site.items()} for site in sites]
-    return weighted_by_kind(sites, shares, together)
+
+    def of_kind(kind: str) -> dict[str, float]:
+        return weighted_statistics([[site[kind] for site in sites]], shares, together[kind])
+
+    found = for_each_kind(kinds, of_kind)
+    return {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
 
 
 def weighted_over_runs(runs: Sequence[tuple[Operations, Window]], shares: Sequence[float]) -> dict[str, float]:

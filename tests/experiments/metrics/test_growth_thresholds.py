@@ -13,7 +13,7 @@ from consensus_bench.measure.metrics.latency import (
     LatencySamples,
     latency_samples,
     summarise,
-    weighted_percentile_ms,
+    weighted_percentiles_ms,
     with_stalls,
 )
 from consensus_bench.measure.metrics.stalls import only_stalled
@@ -111,7 +111,7 @@ def test_an_operation_is_stuck_after_five_medians_and_may_be_5_percent_of_the_me
     sample = samples([100] * 99, [waited_ms])
     found = summarise(sample)
     assert (found.mean_ms, found.max_ms, found.stuck_share) == pytest.approx((mean_ms, max_ms, stuck_share))
-    assert weighted_percentile_ms([sample], [1], 0.995) == max_ms
+    assert weighted_percentiles_ms([sample], [1], [0.995]) == [max_ms]
 
 
 @pytest.mark.parametrize(

@@ -34,6 +34,7 @@ def test_each_column_is_the_simulators():
     [
         (FIVE[FIVE.is_answered], [1, 2, 5]),
         (FIVE[FIVE.is_given_up], [3]),
+        (FIVE[FIVE.is_lost], [4]),
         (FIVE[FIVE.is_retried], [2, 4]),
         (FIVE.of_kind("read"), [1, 4]),
         (FIVE.of_kind("write"), [2, 3, 5]),
