@@ -41,7 +41,8 @@ _KEYWORDS: Final = "jobs=1, out='out'"
 _DEFAULT: Final = f"compare {_OUT}"
 _SLOW_DISK: Final = f"compare --set profile.fsync_ms=3 --no-report {_OUT}"
 _LARGE_STUDY: Final = (
-    f"study --vary conflict=0:90:10 --vary clients=1:10:1 --runs 10 --duration 1.5 --warmup 0.5 --no-report {_OUT}"
+    "study --vary conflict=0:96:4 --vary clients=1:4:1 --sites Virginia,Dublin,Tokyo --runs 10 --duration 1.5 "
+    f"--warmup 0.5 --no-report {_OUT}"
 )
 _COMPARISON: Final = f"compare --no-sweeps --runs 1 --duration SIZE {_OUT}"
 _OTHER_COMPARISON: Final = f"{_COMPARISON} --set profile.fsync_ms=3 --no-report"
@@ -60,6 +61,7 @@ CASES: Final = (
     Case("zones-compare", f"compare --sites us-east-1:3 {_OUT}", target=0.5),
     Case("zones-failover", f"failover --sites us-east-1:3 {_OUT}", target=0.25),
     Case("default-report", "report {0}", (_DEFAULT,), target=0.5),
+    Case("large-study", _LARGE_STUDY, size="3,000 runs"),
     Case("study-report", "report {0}", (_LARGE_STUDY,), "3,000 runs", target=0.25),
     Case("default-diff", "diff {0} {1}", (_DEFAULT, _SLOW_DISK), target=0.5),
     *_grown(

@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
+from consensus_bench.lab.collector import collect_rarely
 
 T = TypeVar("T")
 
@@ -219,6 +220,7 @@ def _exit_with_parent() -> None:
 def _init_worker(stop: Any, program: bytes) -> None:
     threading.Thread(target=_exit_with_parent, daemon=True).start()
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    collect_rarely()
     _worker.update(stop=stop, program=program)
 
 

@@ -1,0 +1,15 @@
+"""Tunes the garbage collector of this package's own processes. A user's program keeps its settings."""
+
+from __future__ import annotations
+
+import atexit
+import gc
+from typing import Final
+
+_YOUNG_OBJECTS: Final = 50_000
+
+
+def collect_rarely() -> None:
+    """Collect less often, and not at the exit. The collector would mostly scan libraries and figures, in vain."""
+    gc.set_threshold(_YOUNG_OBJECTS)
+    atexit.register(gc.freeze)
