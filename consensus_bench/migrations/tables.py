@@ -40,7 +40,7 @@ def with_stored_values(converted: DataFrame, stored: DataFrame) -> DataFrame:
     """Add each ``stored`` column of which the conversion replaced a number, as ``stored_mean_ms``, for example."""
     numbers = stored.select_dtypes("number")
     replaced = [name for name in numbers if numbers[name].ne(converted[name])[numbers[name].notna()].any()]
-    return converted.assign(**{STORED + name: stored[name] for name in replaced})
+    return converted.assign(**{f"{STORED}{name}": stored[name] for name in replaced})
 
 
 def with_weighted_latencies(rows: DataFrame, shares: Mapping[str, float]) -> DataFrame:

@@ -24,10 +24,8 @@ from consensus_bench.report.topics.latency import MEDIAN, MIN_SAMPLES, OWN, perc
 
 _COUNT: Final = Measure(key="count", name="", number=rounded)
 _SHARE: Final = Measure(key="fast_share", name="", number=percent)
-_STALENESS: Final = (
-    *(replace(MEDIAN, key=f"staleness_{name}_ms", name=name) for name in ("p50", "p99", "max")),
-    replace(_SHARE, key="outdated_share", name="outdated", number="{:.2%}".format),
-)
+_STALENESS: Final = tuple(replace(MEDIAN, key=f"staleness_{name}_ms", name=name) for name in ("p50", "p99", "max"))
+_OUTDATED: Final = replace(_SHARE, key="outdated_share", number="{:.2%}".format)
 _SAMPLES_BY_KEY: Final = {"p50": 20, "p90": 100, "p99": MIN_SAMPLES["p99_ms"]}
 
 
@@ -107,10 +105,13 @@ def key_topics(run: ComparisonFolder) -> list[Topic]:
 
 
 def staleness_topics(run: ComparisonFolder) -> list[Topic]:
-    """Return the staleness for all sites and for each, if there are local reads."""
+    """Return the staleness and the share of outdated reads for all sites and for each, if there are local reads."""
     runs = latency_runs(run)
-    rows = (_stored_row(run, "", _STALENESS, site) for site in (ALL_SITES, *runs.sites) if runs.stale)
-    return _topics("staleness", _by_city(run, (with_rough_tails(run, row) for row in rows)))
+    rows = []
+    for site in (ALL_SITES, *runs.sites) if runs.stale else ():
+        times = with_rough_tails(run, _stored_row(run, "", _STALENESS, site))
+        rows.append(replace(times, details=(_stored_row(run, "outdated", [_OUTDATED], site),)))
+    return _topics("staleness", _by_city(run, rows))
 
 
 def _stored_row(run: ComparisonFolder, label: str, measures: Sequence[Measure], site: str = ALL_SITES) -> Row:
