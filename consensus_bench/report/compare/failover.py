@@ -17,7 +17,6 @@ from consensus_bench.folder.comparison import (
     WAITS,
 )
 from consensus_bench.measure.metrics.intervals import quantile
-from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.measure.metrics.plausibility import RESPONDS_EARLY
 from consensus_bench.report.common.outcomes.caveats import failover_best_case
 from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE
@@ -53,7 +52,7 @@ from consensus_bench.report.estimates import exact
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
-from consensus_bench.report.model import Measure, Row, Topic
+from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import as_notes, condition
 from consensus_bench.report.samples import MILESTONES, with_milestones
 from consensus_bench.report.topics.downtime_notes import (
@@ -64,8 +63,7 @@ from consensus_bench.report.topics.downtime_notes import (
     with_open_question,
     write_notes,
 )
-from consensus_bench.report.topics.fault_details import mean_of_trials
-from consensus_bench.report.topics.fault_trials import by_protocol
+from consensus_bench.report.topics.fault_details import before_and_after
 from consensus_bench.report.topics.outage_times import (
     COUNT,
     MAIN,
@@ -93,9 +91,6 @@ _NAMES: Final = {
     GAPS[1]: ("worst_site", "the worst-hit site", "at the worst-hit site"),
 }
 """The condition, the label and the phrase of the row for each column of the scorecard."""
-_LATENCIES: Final = tuple(
-    Measure(key=f"mean_{when}_ms", name=when, number=rounded, unit="ms") for when in ("before", "after")
-)
 
 
 @remembered
@@ -239,11 +234,8 @@ def _trial_counts(row: Row) -> Row:
 def _site_rows(run: ComparisonFolder) -> Iterator[Row]:
     by_site = split_by(run.crash, "site") if len(run.crash) else {}
     for site in filter(by_site.__contains__, run.client_sites):
-        cells = {
-            name: tuple(mean_of_trials(own, column) for column in ("before_ms", "after_ms"))
-            for name, own in by_protocol(by_site[site], run.recorded).items()
-        }
-        yield Row(condition=MAIN, label=Places(run.recorded).city(site), site=site, measures=_LATENCIES, cells=cells)
+        row = before_and_after(by_site[site], run.recorded, Places(run.recorded).city(site))
+        yield replace(row, condition=MAIN, site=site, between=" / ")
 
 
 def failover_scores(run: ComparisonFolder) -> dict[str, dict[str, float]]:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from consensus_bench.contract.text import joined
 from consensus_bench.report.document.blocks import Headline
 from consensus_bench.report.document.table import cell, is_ranked, unsaid_doubts, with_unit
-from consensus_bench.report.formatting import display_name
+from consensus_bench.report.formatting import display_name, display_names
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.ranking import Verdict, favoured, verdict
 
@@ -128,7 +128,7 @@ def _beaten_by(reason: _Quantity, found: Verdict, losers: Sequence[str]) -> str:
         for loser in losers
         if any(found.duels[winner, loser].leads[0].measure == reason.measure for winner in found.winners)
     ]
-    return f"over {_names(beaten)} by the {reason.subject}"
+    return f"over {display_names(beaten)} by the {reason.subject}"
 
 
 def _cause(quantity: _Quantity, ahead: Sequence[str]) -> str:
@@ -167,7 +167,7 @@ def _trade_off(ranked: Sequence[_Quantity], found: Verdict) -> Iterator[str]:
     sides = [each for each in ranked if len(favoured(each.row, each.position, found.front)) < len(found.front)]
     claim, sides = _with_common_condition("a trade-off", sides)
     ahead = [favoured(each.row, each.position, found.front) for each in sides]
-    clauses = [f"the {each.subject} favours {_names(names)}" for each, names in zip(sides, ahead, strict=True)]
+    clauses = [f"the {each.subject} favours {display_names(names)}" for each, names in zip(sides, ahead, strict=True)]
     yield _sentence(f"{claim}: {'; '.join(clauses)}")
     yield from (_sentence(_quote(each) + _cause(each, names)) for each, names in zip(sides, ahead, strict=True))
 
@@ -181,7 +181,7 @@ def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:
         if beaten and "loss" not in kinds.values():
             winners.setdefault(beaten, []).append(name)
     for beaten, names in winners.items():
-        yield f"{_names(names)} {'beats' if len(names) == 1 else 'beat'} {_names(beaten)}."
+        yield f"{display_names(names)} {'beats' if len(names) == 1 else 'beat'} {display_names(beaten)}."
 
 
 def _unranked(rows: Sequence[Row]) -> Iterator[str]:
@@ -288,7 +288,7 @@ def _of_losers(quantity: _Quantity, losers: Sequence[str]) -> str:
 
 
 def _each(groups: dict[str, list[str]]) -> str:
-    clauses = [f"{text} for {_names(names)}" for text, names in groups.items()]
+    clauses = [f"{text} for {display_names(names)}" for text, names in groups.items()]
     if len(clauses) > 1 and any(len(names) > 1 for names in groups.values()):
         return f"{', '.join(clauses[:-1])}, and {clauses[-1]}"
     return joined(clauses)
@@ -312,11 +312,7 @@ def _protocols(rows: Iterable[Row]) -> list[str]:
 
 
 def _wins(found: Verdict, verbs: tuple[str, str] = ("wins", "win")) -> str:
-    return f"{_names(found.winners)} {verbs[len(found.winners) > 1]}"
-
-
-def _names(protocols: Iterable[str]) -> str:
-    return joined([*map(display_name, protocols)])
+    return f"{display_names(found.winners)} {verbs[len(found.winners) > 1]}"
 
 
 def _sentence(clause: str) -> str:

@@ -9,9 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.contract.text import joined
 from consensus_bench.report.document.blocks import BEST, Table
-from consensus_bench.report.formatting import MISSING, display_name
+from consensus_bench.report.formatting import MISSING, display_name, display_names
 from consensus_bench.report.model import Estimate, Facts, Measure, Row, Topic
 from consensus_bench.report.ranking import Verdict, favoured, verdict
 
@@ -149,9 +148,7 @@ def doubts(rows: Iterable[Row]) -> dict[str, list[str]]:
 def doubt_sentences(found: Mapping[str, Sequence[str]], protocols: Collection[str]) -> list[str]:
     """State each doubt, and whom it concerns unless it concerns all."""
     return [
-        f"{doubt[0].upper()}{doubt[1:]}."
-        if len(names) == len(protocols)
-        else f"Under {joined([*map(display_name, names)])}, {doubt}."
+        f"{doubt[0].upper()}{doubt[1:]}." if len(names) == len(protocols) else f"Under {display_names(names)}, {doubt}."
         for doubt, names in found.items()
     ]
 

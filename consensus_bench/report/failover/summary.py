@@ -20,7 +20,7 @@ from consensus_bench.report.document.headline import exceptions, headline
 from consensus_bench.report.document.screens import topic_blocks, topic_notes
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.failover.results import FailoverResults
-from consensus_bench.report.formatting import display_name
+from consensus_bench.report.formatting import display_names
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
@@ -96,7 +96,7 @@ def _beyond_budget(run: FailoverResults, fault: str, topic: Topic) -> Iterator[N
         name for name, each in medians.items() if each.by_seed and not is_precise([*each.by_seed.values()], percent)
     ]
     if rough and 0 in topic.deciding:
-        yield open_question("trials", f"give the median of {joined(map(display_name, rough))} within {percent:g} %")
+        yield open_question("trials", f"give the median of {display_names(rough)} within {percent:g} %")
 
     stalls = fault_trials(run, fault).whole.groupby("protocol")["key_stall_ms"].agg(["count", "min"])
     is_open = stalls["count"].between(1, TRIALS_FOR_STALLS - 1) & stalls["min"].eq(0)

@@ -9,8 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.measure.metrics.intervals import interval
-from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, OUTAGE_MS, has_sparse_requests
+from consensus_bench.report.common.outcomes.impact import downtime
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row
 from consensus_bench.report.topics.latency_doubts import fairness_doubts
@@ -26,16 +26,12 @@ def _percent(share: float) -> str:
     return "100" if share >= 1 else f"{math.floor(share * 1000) / 10:.1f}"
 
 
-def _seconds(ms: float) -> str:
-    return f"{round(ms / 1000, 3 if ms < 10 else 2):g}" if ms < 100 else rounded(ms / 1000)
-
-
 IN_TIME: Final = Measure(
     key="in_time_share", name="availability", number=_percent, unit="%", better="higher", least=0, resolution=0.01,
     alike=0, paired="t", is_decisive=True,
 )  # fmt: skip
 _GAP: Final = Measure(
-    key="outage_ms", name="longest gap", number=_seconds, unit="s", words={0: "none", math.inf: "does not recover"}
+    key="outage_ms", name="longest gap", number=downtime, unit="s", words={0: "none", math.inf: "does not recover"}
 )
 _COUNT: Final = Measure(key="count", name="count", number="{:,.0f}".format)
 

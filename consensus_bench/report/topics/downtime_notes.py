@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from consensus_bench.contract.text import joined
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.outage_causes import usual_cause
@@ -25,7 +24,7 @@ from consensus_bench.report.common.outcomes.trials import (
 from consensus_bench.report.common.outcomes.verdicts import MISSED, not_ranked, weaker
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import named_cause
-from consensus_bench.report.formatting import display_name
+from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
@@ -77,7 +76,7 @@ def family_notes(manifest: Manifest) -> Iterator[str]:
     names = [name for name in manifest.protocols if name in manifest.leaderless]
     if 0 < len(names) < len(manifest.protocols):
         verbs = "has no leader, so it needs" if len(names) == 1 else "have no leader, so they need"
-        yield f"{_names(names)} {verbs} no election."
+        yield f"{display_names(names)} {verbs} no election."
 
 
 def timed(column: str, by_writes: Collection[str], manifest: Manifest) -> str:
@@ -89,17 +88,18 @@ def timed(column: str, by_writes: Collection[str], manifest: Manifest) -> str:
 def write_notes(by_writes: Sequence[str], manifest: Manifest) -> Iterator[Note]:
     """Name the protocols under which only writes count, unless the heading does."""
     if 0 < len(by_writes) < len(manifest.protocols):
-        yield condition(f"Under {_names(by_writes)}, only writes end an outage, because reads are local.")
+        yield condition(f"Under {display_names(by_writes)}, only writes end an outage, because reads are local.")
 
 
 def setting_notes(manifest: Manifest, medians_ms: dict[str, float]) -> Iterator[str]:
     """Name the settings that cause an outage or risk one. ``medians_ms`` must not be those of a stopped key."""
     down = [name for name, ms in medians_ms.items() if 0 < ms < math.inf and name in manifest.leaderless]
     if thrifty := [name for name in down if manifest.options_of(name).get("thrifty")]:
-        yield f"Under {_names(thrifty)}, a request first goes to only as many replicas as it needs (thrifty quorums)."
+        names = display_names(thrifty)
+        yield f"Under {names}, a request first goes to only as many replicas as it needs (thrifty quorums)."
     if fewer := weaker(manifest.tolerates):
         verb = "tolerates" if len(fewer) == 1 else "tolerate"
-        yield condition(f"{_names(fewer)} {verb} fewer failures than the rest.")
+        yield condition(f"{display_names(fewer)} {verb} fewer failures than the rest.")
 
 
 def with_open_question(topic: Topic, tail_flag: str = f"--runs {TRIALS_FOR_P95}") -> Topic:
@@ -107,7 +107,7 @@ def with_open_question(topic: Topic, tail_flag: str = f"--runs {TRIALS_FOR_P95}"
     undecided, names = _undecided(topic)
     if not undecided:
         return topic
-    question = f"{'rank' if undecided == 'order' else 'compare the tails of'} {_names(names)}"
+    question = f"{'rank' if undecided == 'order' else 'compare the tails of'} {display_names(names)}"
     note = open_question("trials", question, tail_flag if undecided == "tail" else "")
     return msgspec.structs.replace(topic, notes=(note, *topic.notes), data={**topic.data, "undecided": undecided})
 
@@ -180,9 +180,5 @@ def recorded_causes(trials: FaultTrials) -> dict[str, str]:
     return {name: named_cause(usual_cause(rows["cause"]), Places(trials.manifest).city) for name, rows in own.items()}
 
 
-def _names(protocols: Sequence[str]) -> str:
-    return joined([*map(display_name, protocols)])
-
-
 def _under(protocols: Sequence[str], among: Collection[str]) -> str:
-    return "" if len(protocols) == len(among) else f" under {_names(protocols)}"
+    return "" if len(protocols) == len(among) else f" under {display_names(protocols)}"

@@ -12,7 +12,7 @@ from consensus_bench.measure.metrics.backlog import TOLERANCE
 from consensus_bench.measure.metrics.latency import HANDFUL, rounded
 from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import has_steady_rate
-from consensus_bench.report.formatting import display_name
+from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Row
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
@@ -43,7 +43,8 @@ def unfair_or_missing(runs: LatencyRuns) -> list[Note]:
     if served_ops := not_keeping_up(runs):
         notes.append(_lower_rate(runs, served_ops))
     if spared := [name for name in runs.protocols if name in runs.spared]:
-        notes.append(Note(f"{_names(spared)} cannot win: a fault did not strike {'them' if spared[1:] else 'it'}."))
+        pronoun = "them" if spared[1:] else "it"
+        notes.append(Note(f"{display_names(spared)} cannot win: a fault did not strike {pronoun}."))
     return notes
 
 
@@ -59,10 +60,6 @@ def not_keeping_up(runs: LatencyRuns) -> dict[str, float]:
         return {}
     growing = [name for name in runs.protocols if runs.value(name, "mean_ms") == math.inf]
     return {name: runs.value(name, "throughput_ops") for name in growing if name not in runs.too_short}
-
-
-def _names(protocols: Sequence[str]) -> str:
-    return joined(map(display_name, protocols))
 
 
 def _without_mean(runs: LatencyRuns) -> Iterator[Note]:
@@ -82,28 +79,28 @@ def _without_mean(runs: LatencyRuns) -> Iterator[Note]:
         by_cause.setdefault(cause, []).append(name)
 
     for cause, names in by_cause.items():
-        yield Note(
-            f"No mean latency for {_names(names)}: {cause}.", "increase --duration." if cause == TOO_SHORT else ""
-        )
+        advice = "increase --duration." if cause == TOO_SHORT else ""
+        yield Note(f"No mean latency for {display_names(names)}: {cause}.", advice)
 
 
 def _overloads(runs: LatencyRuns) -> Iterator[Note]:
     if overloaded := [name for name in runs.protocols if overloads_itself(runs, name)]:
         loads = (runs.value(name, "throughput_ops") for name in runs.protocols)
         least_ops = min((ops for ops in loads if ops > 0), default=0)
-        fact = f"The closed loop causes an overload of {_names(overloaded)}, and gives each protocol another load."
+        names = display_names(overloaded)
+        fact = f"The closed loop causes an overload of {names}, and gives each protocol another load."
         yield Note(fact, f"for equal loads, use --rate {float(f'{least_ops:.3g}'):.9g}." if least_ops else "")
 
     partly = [name for name in runs.protocols if is_partly_growing(runs, name) and not runs.total(name, "unanswered")]
     if partly:
-        yield Note(f"Under {_names(partly)}, some latencies grow with the run length, and so does the mean.")
+        yield Note(f"Under {display_names(partly)}, some latencies grow with the run length, and so does the mean.")
 
 
 def _lower_rate(runs: LatencyRuns, served_ops: dict[str, float]) -> Note:
     """Suggest a rate that is well below what each has served. A handful of operations gives no throughput."""
     rate = runs.manifest.workload.rate
     names = [*served_ops]
-    fact = f"{_names(names)} {'does' if len(names) == 1 else 'do'} not keep up with {rate:,g} ops/s"
+    fact = f"{display_names(names)} {'does' if len(names) == 1 else 'do'} not keep up with {rate:,g} ops/s"
     is_measured = all(
         runs.total(name, "count") + runs.total(name, "unanswered") > HANDFUL * runs.seeds(name) for name in names
     )
@@ -120,7 +117,7 @@ def _waits(runs: LatencyRuns) -> Iterator[Note]:
 
 def timeout_note(manifest: Manifest, only: Sequence[str] = ()) -> Note:
     """Name the setting that causes the longest waits, of all protocols or ``only`` of some."""
-    whose = f" under {_names(only)}" if only else ""
+    whose = f" under {display_names(only)}" if only else ""
     timeout_s = manifest.scenario.client_timeout_ms / 1000
     return condition(f"Some requests wait for the client timeout of {timeout_s:g} s{whose}.")
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from consensus_bench.contract.text import joined
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.caveats import FULL_UTILISATION
-from consensus_bench.report.formatting import display_name
+from consensus_bench.report.formatting import display_names
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.notes import Note, condition
 
@@ -46,6 +45,6 @@ def saturation_notes(full: Mapping[str, Sequence[str]]) -> list[Note]:
     """Say whose latency is that of a queue. It is no warning, because batches can keep a full resource stable."""
     notes = []
     for resource, protocols in full.items():
-        who = f"{joined(map(display_name, protocols))} {'saturates' if len(protocols) == 1 else 'saturate'}"
+        who = f"{display_names(protocols)} {'saturates' if len(protocols) == 1 else 'saturate'}"
         notes.append(condition(f"{who} {RESOURCE_NAMES[resource]} at this load, so operations queue."))
     return notes

@@ -11,7 +11,7 @@ from consensus_bench.folder.throughput import LATENCY_TARGET, NO_LOAD, UNEXPLAIN
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import Named, named_cause
-from consensus_bench.report.formatting import display_name
+from consensus_bench.report.formatting import display_name, display_names
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Row
 from consensus_bench.report.notes import Note, condition, open_question
@@ -30,7 +30,7 @@ def limit_notes(found: _Maxima, manifest: Manifest) -> Iterator[Note]:
         yield condition(f"Under {names}, {text}.")
     fitted = [name for name, each in found.items() if each.has_assumed_cost and each.estimate.is_rough]
     if fitted and not manifest.scenario.slo:
-        yield condition(f"Under {joined(map(display_name, fitted))}, the CPU cost of dependencies is an assumption.")
+        yield condition(f"Under {display_names(fitted)}, the CPU cost of dependencies is an assumption.")
 
 
 def fault_notes(found: _Maxima, manifest: Manifest) -> Iterator[Note]:

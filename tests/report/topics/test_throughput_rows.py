@@ -327,9 +327,8 @@ def rows_of(topic_of, protocols):
     for name, (ops, batching, traits) in protocols.items():
         batches_as_given = batching in ("given", "preset")
         own = [search(name, 4 * ops, "batched", as_configured=int(batches_as_given))] if batching else []
-        own += (
-            [] if batches_as_given else variants(name, unbatched=ops, thrifty=ops * (2 if "thrifty" in traits else 1))
-        )
+        if not batches_as_given:
+            own += variants(name, unbatched=ops, thrifty=ops * (2 if "thrifty" in traits else 1))
         rows += own if topic_of is estimated else [each for each in own if each["as_configured"]]
         entries.append(f"{name}=raft-etcd" if batching == "preset" else name)
         options[name] = {"reads": "local" if "stale" in traits else "log"}
