@@ -109,7 +109,7 @@ def test_the_warning_names_only_the_protocols_that_lag_and_that_would_pause(lagg
     run = SimpleNamespace(
         protocols=protocols, recorded=Manifest(sites=["Far"], options=options), resources=pd.DataFrame(),
         lag=pd.DataFrame({"protocol": lagging, "site": "Far", "falls_behind": 1}), throughput=[1],
-        capacity=pd.DataFrame({"protocol": lagging, "max_throughput_ops": 900, "keep_up_ops": 234}),
+        capacity=pd.DataFrame({"protocol": lagging, "as_configured": 1, "max_throughput_ops": 900, "keep_up_ops": 234}),
     )  # fmt: skip
 
     [warning] = outcomes.falling_behind(run)
