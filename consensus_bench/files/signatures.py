@@ -60,6 +60,7 @@ _SIGNATURES: Final = (
     _Signature("operations.parquet", b"PAR1", ("summary.csv",)),
     _Signature("timeline.parquet", b"PAR1", ("summary.csv",)),
     _Signature("results/*-of-*.parquet", b"PAR1", ("../manifest.json",)),
+    _Signature("pooled.parquet", b"PAR1", ("results/1-of-1.parquet",)),
     _Signature("failures/seed-*.toml", rb"# .*# Shrunk from `consensus-bench "),
     _Signature("failures/*seed*.txt", b"", tuple(f"../{name}" for name in _RUN)),
     _Signature("summary.md", b"# Soak of .*consensus-bench soak"),

@@ -202,11 +202,11 @@ class _ProtocolSummary:
     def add_run(self, seed: int, window: Window, operations: Operations) -> Iterator[Row]:
         """Keep the samples of a run, and yield its own rows."""
         self._is_replayed = window.replayed
-        kinds = kinds_in(operations)
         has_local_reads = operations.is_local_read.any()
-        is_keeping_up = self._open_loop and summarise(latency_samples(operations, window, "execute")).stuck_share == 0
+        by_site = operations.by_site(self._sites) | {ALL: operations}
+        samples = samples_by_site(by_site, window, open_loop=self._open_loop)
 
-        for site, rows in (*operations.by_site(self._sites).items(), (ALL, operations)):
+        for site, rows in by_site.items():
             rate = rows.throughput(window)
             availability = site_metrics(rows, window, open_loop=self._open_loop)
             staleness = [staleness_samples(rows.measured(window))] if has_local_reads else []
@@ -215,10 +215,7 @@ class _ProtocolSummary:
             self._staleness.setdefault(site, []).extend(staleness)
 
             for metric in METRICS:
-                sample = samples_by_kind(rows, window, metric, kinds)
-                if is_keeping_up and site != ALL:
-                    sample = {kind: uncensored_if_few(own) for kind, own in sample.items()}
-                self._samples.setdefault((site, metric), []).append(sample)
+                self._samples.setdefault((site, metric), []).append(samples[site, metric])
                 site_cells = availability | staleness_cells(staleness)
                 yield self._row((self._protocol, seed, site, metric), rate, _LATEST_RUN, site_cells)
 
@@ -231,41 +228,66 @@ class _ProtocolSummary:
     def _row(self, key: Row, rate: float, runs: slice, site_cells: Values) -> Row:
         """Pool the samples of the selected ``runs``. The columns of a kind of operation that none has stay empty."""
         _, seed, site, metric = key
-        latencies = summarise_by_kind(self._samples[site, metric][runs])
-
-        cells: dict[str, Any] = {}
-        for kind, latency in latencies.items():
-            for name in _LATENCIES:
-                cells[prefixed(kind, name)] = getattr(latency, name)
+        samples = {name: own[runs] for (name, each), own in self._samples.items() if each == metric}
+        is_weighted = ALL in (seed, site) and not self._is_replayed
+        cells = latency_cells(samples, site, self._shares if is_weighted else ()) | site_cells
         cells["throughput_ops"] = rate
-        cells |= site_cells
-
-        if ALL in (seed, site) and self._shares and not self._is_replayed:
-            weighted = self._weighted_cells(site, metric, runs, latencies)
-            cells = as_reported(cells, weighted, over_sites=site == ALL) | weighted
 
         value_columns = SUMMARY[len(key) :]
         return (*key, *map(cells.get, value_columns))
 
-    def _weighted_cells(
-        self, site: str, metric: Metric, runs: slice, together: Mapping[str, Latencies]
-    ) -> dict[str, float]:
-        sites, shares = (self._sites, self._shares) if site == ALL else ([site], [1.0])
 
-        def of_kind(kind: str) -> dict[str, float]:
-            by_site = [[run[kind] for run in self._samples[name, metric][runs] if kind in run] for name in sites]
-            return weighted_statistics([*zip(*by_site, strict=True)], shares, together[kind])
+def samples_by_site(
+    by_site: Mapping[str, Operations], window: Window, *, open_loop: bool
+) -> dict[tuple[str, Metric], dict[str, LatencySamples]]:
+    """Return a run's samples by site and metric, and then by kind of operation. ``by_site`` includes ``ALL``."""
+    kinds = kinds_in(by_site[ALL])
+    is_keeping_up = open_loop and summarise(latency_samples(by_site[ALL], window, "execute")).stuck_share == 0
 
-        found = for_each_kind([kind for kind in together if kind], of_kind)
-        return {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
+    found = {}
+    for site, operations in by_site.items():
+        for metric in METRICS:
+            samples = samples_by_kind(operations, window, metric, kinds)
+            if is_keeping_up and site != ALL:
+                samples = {kind: uncensored_if_few(own) for kind, own in samples.items()}
+            found[site, metric] = samples
+    return found
+
+
+def latency_cells(
+    samples: Mapping[str, Sequence[Mapping[str, LatencySamples]]], site: str, shares: Sequence[float]
+) -> dict[str, Any]:
+    """Return the latency columns of ``site``, given the ``samples`` by site, run and kind of operation.
+
+    Without ``shares``, each operation counts once.
+    """
+    together = summarise_by_kind(samples[site])
+    cells = {prefixed(kind, name): getattr(own, name) for kind, own in together.items() for name in _LATENCIES}
+    if not shares:
+        return cells
+
+    sites = [name for name in samples if name != ALL] if site == ALL else [site]
+
+    def of_kind(kind: str) -> dict[str, float]:
+        by_site = [[run[kind] for run in samples[name] if kind in run] for name in sites]
+        return weighted_statistics([*zip(*by_site, strict=True)], shares if site == ALL else [1.0], together[kind])
+
+    found = for_each_kind([kind for kind in together if kind], of_kind)
+    weighted = {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
+    return as_reported(cells, weighted, over_sites=site == ALL) | weighted
+
+
+def sites_of(run: Run) -> list[str]:
+    """Return the names of the client sites."""
+    geography = run.settings.geography
+    return [geography.places[number] for number in geography.clients]
 
 
 def rows_of_run(run: Run, operations: Operations) -> list[tuple[Any, ...]]:
     """The rows of ``summary.csv`` for a single run."""
     settings = run.settings
-    sites = [settings.geography.places[number] for number in settings.geography.clients]
     one = [(run.seed, window_of(settings), operations)]
-    rows = summary_rows(run.protocol, one, sites, open_loop=settings.workload.rate > 0, shares=run.shares)
+    rows = summary_rows(run.protocol, one, sites_of(run), open_loop=settings.workload.rate > 0, shares=run.shares)
     return [tuple(row) for row in takewhile(lambda row: row[1] != ALL, rows)]  # skip the pooled rows
 
 

@@ -20,6 +20,7 @@ from consensus_bench.folder.failover import MEASUREMENTS as FAILOVER
 from consensus_bench.folder.latency_tables import SUMMARY, reading_table
 from consensus_bench.folder.manifest_file import Violation, read_manifest
 from consensus_bench.folder.other_releases import how_to_continue, other_release
+from consensus_bench.folder.pooled_runs import POOLED_COLUMNS, StoredRun, pooled_rows
 from consensus_bench.folder.stored_runs import read_run
 from consensus_bench.folder.throughput import MEASUREMENTS as THROUGHPUT
 from consensus_bench.folder.typed_manifest import Manifest
@@ -45,6 +46,8 @@ class RunResult(msgspec.Struct, frozen=True, omit_defaults=True):
     violations: list[Violation]
     undecided: list[Violation]
     values: Values = ()
+    histograms: bytes = b""
+    """In a study of latency, they stand for the run's operations."""
 
 
 TOLERATED_COLUMN: Final = "tolerated_failures"
@@ -70,6 +73,7 @@ def with_part(part: Mapping[str, Any], rest: Mapping[str, Any]) -> dict[str, Any
 RUN_FILES: Final = "runs"
 RESULTS: Final = "results"
 PLAN_FILE: Final = f"{RESULTS}/.plan.msgpack"
+POOLED_FILE: Final = "pooled.parquet"
 SHARD_TABLE: Final = re.compile(r"\d+-of-\d+\.parquet")
 _TEXT_COLUMNS: Final = (
     "protocol", "site", "metric", "fault", "bottleneck", "bottleneck_resource", "bottleneck_site", "cause",
@@ -146,6 +150,38 @@ def result_rows(plan: RunPlan, folder: Path, wanted: set[str]) -> Iterator[tuple
             yield from ((*point.values(), *compress(row, kept)) for row in _rows_of(folder, key))
 
 
+def pooled_table(plan: RunPlan, folder: Path) -> Any:
+    """Pool the runs of each combination and protocol. Returns None unless they have histograms."""
+    columns = tuple(name for name in POOLED_COLUMNS if name not in plan.points[0][0])
+    rows: list[tuple[Any, ...]] = []
+    for point, keys in plan.points:
+        by_protocol: dict[str, list[StoredRun]] = {}
+        for result in (stored_result(folder, key) for key in keys):
+            if result and result.histograms:
+                own = [dict(zip(plan.columns, row, strict=False)) for row in result.rows]
+                by_protocol.setdefault(own[0]["protocol"], []).append(StoredRun(own, result.histograms))
+        for runs in by_protocol.values():
+            rows += ((*point.values(), *map(row.get, columns)) for row in pooled_rows(runs))
+    return arrow_table(rows, schema_of(RunPlan(columns, plan.points))) if rows else None
+
+
+def read_pooled(folder: Path) -> DataFrame | None:
+    """Read the rows that pool the seeds, if the study has any. Shards that were merged by copying lack the file."""
+    import pandas as pd
+
+    if (folder / POOLED_FILE).exists():
+        with reading_table(folder / POOLED_FILE):
+            return pd.read_parquet(folder / POOLED_FILE)
+    plan = _stored_plan(folder)
+    table = pooled_table(plan, folder) if plan and not unfinished_runs(folder) else None
+    return None if table is None else table.to_pandas()
+
+
+def _stored_plan(folder: Path) -> RunPlan | None:
+    file = folder / PLAN_FILE
+    return msgspec.msgpack.decode(file.read_bytes(), type=RunPlan) if file.exists() else None
+
+
 def unfinished_runs(folder: Path) -> int:
     """Count the missing runs of the study in ``folder``, taking merged shards into account."""
     manifest = read_manifest(folder) or {}
@@ -191,26 +227,27 @@ def _untabulated(folder: Path) -> DataFrame | None:
     finished = stored_keys(folder)
     if not finished:
         return None
-    if (folder / PLAN_FILE).exists():
-        plan = msgspec.msgpack.decode((folder / PLAN_FILE).read_bytes(), type=RunPlan)
-    elif points := former_points(manifest):
+    plan = _stored_plan(folder)
+    if not plan and (points := former_points(manifest)):
         width = next((len(row) for key in finished for row in _rows_of(folder, key)), 0)
         plan = RunPlan(former_columns(manifest["scenario"].get("kind", ""), SUMMARY, width), points)
-    else:
+    if not plan:
         return None
     rows = list(result_rows(plan, folder, finished))
     return arrow_table(rows, schema_of(plan)).to_pandas() if rows else None
 
 
 def _limited_rows(folder: Path) -> Iterator[dict[str, Any]]:
-    """Yield a row per run, or per run and client site."""
-    results = read_results(folder)
+    """Yield the pooled row of each client site, as a comparison does, or else a row per run and site."""
+    pooled = read_pooled(folder)
+    results = read_results(folder) if pooled is None else pooled
     columns = list(results.columns)
     keys = [key for key in dict.fromkeys((*columns[: columns.index("protocol")], "site", "fault")) if key in columns]
     for cells in results.itertuples(index=False, name=None):
         row = dict(zip(columns, cells, strict=True))
         if row.get("site") != "ALL" and row.get("metric", "execute") == "execute":
-            row["where"] = f"{format_point({key: row[key] for key in keys})}, seed {row['seed']}"
+            seed = f", seed {row['seed']}" if pooled is None else ""
+            row["where"] = format_point({key: row[key] for key in keys}) + seed
             if "elections" in row:  # an empty time means that no leader was elected
                 row |= {"count": row["elections"]} | {name: math.inf for name in TIMES if math.isnan(row[name])}
             yield row

@@ -188,7 +188,7 @@ def _load_flag(limit: Limit, manifest: Mapping[str, Any], rows: Iterable[Mapping
 
 
 def _remedy(manifest: Mapping[str, Any], count: float, needed: int, load_flag: str) -> str:
-    """Name the flag that turns ``count`` samples into the ``needed`` ones. A study judges each seed by itself."""
+    """Name the flag that turns ``count`` samples into the ``needed`` ones."""
     if not manifest or count >= needed:
         return ""
     if manifest.get("kind") == "elections":

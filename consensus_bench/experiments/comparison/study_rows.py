@@ -7,12 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from consensus_bench.experiments.comparison.scorecard import (
-    POPULATION_COLUMNS,
-    has_unanswered,
-    leader_changes,
-    populations,
-)
+from consensus_bench.experiments.comparison.scorecard import has_unanswered, leader_changes
 from consensus_bench.folder.latency_tables import (
     ALL,
     BUSIEST,
@@ -31,6 +26,7 @@ from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.impact import trial_events
 from consensus_bench.measure.metrics.downtime import longest_outage_ms
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN, beats_bound, independent_samples, jitter_cv
+from consensus_bench.measure.metrics.populations import POPULATION_COLUMNS, has_populations, populations
 from consensus_bench.measure.metrics.treatment import FAULT_COLUMNS, injected_faults
 from consensus_bench.measure.operations import Operations, window_of
 from consensus_bench.measure.outcome import Finished, Numbers
@@ -116,8 +112,7 @@ def _of_all_sites(
     for name in OF_REPLICA:
         cells[name] = max((own[name] for own in replicas.values() if own[name] is not None), default=None)
 
-    workload = run.settings.workload
-    if run.shares and workload.keys == "conflict" and 0 < workload.conflict < 100:
+    if has_populations(run):
         cells.update(populations([(operations, window_of(run.settings))], run.shares))
     return cells
 

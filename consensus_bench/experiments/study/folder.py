@@ -29,7 +29,15 @@ from consensus_bench.folder.manifest_file import (
     write_manifest,
 )
 from consensus_bench.folder.other_releases import other_release
-from consensus_bench.folder.study import RESULTS, RUN_FILES, SHARD_TABLE, how_to_finish, stored_keys, stored_result
+from consensus_bench.folder.study import (
+    POOLED_FILE,
+    RESULTS,
+    RUN_FILES,
+    SHARD_TABLE,
+    how_to_finish,
+    stored_keys,
+    stored_result,
+)
 from consensus_bench.folder.tables import write_tables
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.in_memory import held_in
@@ -175,7 +183,7 @@ def _earlier_folder(study: Study) -> Path | None:
 def _check_folder(study: Study, folder: Path) -> None:
     """Raise ``ConfigError`` if the folder holds anything but this study or a subset of its runs."""
     manifest = read_manifest(folder)
-    check_output(folder, MANIFEST, *STUDY_FILES)
+    check_output(folder, MANIFEST, POOLED_FILE, *STUDY_FILES)
     if (folder / FOLDER).exists() or (manifest is not None and manifest.get("kind") != KIND):
         raise ConfigError(f"out '{folder}': holds a run of another kind; choose another folder")
     tables = folder / RESULTS

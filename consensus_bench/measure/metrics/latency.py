@@ -93,6 +93,22 @@ class LatencySamples(NamedTuple):
     """Whether each client's consecutive responses were under 1 s apart. If so, high latency is not an outage."""
     half: LatencySamples | None
     """The samples as if the run had ended halfway through the window. They show whether a statistic grows with time."""
+    repeats: Integers | None = None
+    """For samples from a histogram, the number of operations for which each of ``elapsed_ns`` stands."""
+    latency_repeats: Integers | None = None
+    """The same for ``latency_ns``."""
+
+    @property
+    def size(self) -> int:
+        """The number of operations, including the censored ones."""
+        return len(self.elapsed_ns) if self.repeats is None else int(self.repeats.sum())
+
+    def uncensored(self) -> LatencySamples:
+        """Return the final latencies of the completed operations, as if none had been censored."""
+        final_ns = self.latency_ns
+        return self._replace(
+            elapsed_ns=final_ns, completed=final_ns >= 0, repeats=self.latency_repeats, rising=False, half=None
+        )
 
 
 def with_stalls(window: Window, operations: Operations) -> Window:
@@ -246,16 +262,33 @@ def pooled(samples: Sequence[LatencySamples]) -> LatencySamples:
         rising=any(sample.rising for sample in samples),
         steady=all(sample.steady for sample in samples),
         half=pooled(halves) if halves else None,
+        repeats=_joined([sample.repeats for sample in samples]),
+        latency_repeats=_joined([sample.latency_repeats for sample in samples]),
     )
 
 
-def _survival_curve(elapsed_ns: Integers, completed: Mask) -> tuple[Integers, NDArray[np.float64]]:
+def _joined(repeats: Sequence[Integers | None]) -> Integers | None:
+    """Either all samples have repeats, or none."""
+    import numpy as np
+
+    given = [each for each in repeats if each is not None]
+    return np.concatenate(given) if given else None
+
+
+def survival_curve(
+    elapsed_ns: Integers, completed: Mask, repeats: Integers | None = None
+) -> tuple[Integers, NDArray[np.float64]]:
     """The sorted samples and the Kaplan-Meier estimate of the survival function at each."""
     import numpy as np
 
-    ordered = np.sort(2 * elapsed_ns + ~completed)  # on ties, completed samples precede censored ones
-    at_risk = np.arange(len(ordered), 0, -1)
-    survival: NDArray[np.float64] = np.where(ordered % 2, 1.0, 1 - 1 / at_risk).cumprod()
+    keys = 2 * elapsed_ns + ~completed  # on ties, completed samples precede censored ones
+    ordered = np.sort(keys)
+    if repeats is None:
+        hazard = 1 / np.arange(len(ordered), 0, -1)
+    else:
+        ending = repeats[keys.argsort()]
+        hazard = ending / ending[::-1].cumsum()[::-1]
+    survival: NDArray[np.float64] = np.where(ordered % 2, 1.0, 1 - hazard).cumprod()
     return ordered // 2, survival
 
 
@@ -265,11 +298,12 @@ def summarise(sample: LatencySamples) -> Latencies:
         return Latencies(0)
     import numpy as np
 
-    values, stuck_share = _summary_ms(sample.elapsed_ns, sample.completed, rising=sample.rising)
+    final = sample.uncensored()
+    values, stuck_share = _summary_ms(sample, rising=sample.rising)
     if not stuck_share and len(sample.latency_ns):  # nothing is stuck, so the uncensored latencies are valid
-        values, _ = _summary_ms(sample.latency_ns, sample.latency_ns >= 0, rising=False)
+        values, _ = _summary_ms(final, rising=False)
     if sample.half is not None and len(sample.half.elapsed_ns):
-        before, _ = _summary_ms(sample.half.elapsed_ns, sample.half.completed, rising=sample.rising)
+        before, _ = _summary_ms(sample.half, rising=sample.rising)
         long_ms = max(MAX_WINDOW_FRACTION * sample.interval_ns / NS_PER_MS, STUCK * values[1])
         for index, (value, earlier) in enumerate(zip(values, before, strict=True)):
             grows = not value <= GROWTH * earlier < math.inf
@@ -277,7 +311,7 @@ def summarise(sample: LatencySamples) -> Latencies:
             if slow or (sample.rising and grows):
                 values[index] = math.inf
         values[1:] = np.maximum.accumulate(values[1:]).tolist()  # all higher percentiles are unbounded too
-    return Latencies(len(sample.latency_ns), *values, stuck_share)  # type: ignore[call-arg]  # one value per field
+    return Latencies(final.size, *values, stuck_share)  # type: ignore[call-arg]  # one value per field
 
 
 def weighted_percentiles_ms(
@@ -313,24 +347,23 @@ def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) ->
 
 
 def _latency_curve(sample: LatencySamples) -> tuple[Integers, NDArray[np.float64]]:
-    """Return the ``_survival_curve`` of the completed operations or, if some are stuck, of the censored samples."""
+    """Return the ``survival_curve`` of the completed operations or, if some are stuck, of the censored samples."""
     is_censored = not len(sample.latency_ns)
     if len(sample.elapsed_ns) and not is_censored:
-        _, stuck_share = _summary_ms(sample.elapsed_ns, sample.completed, rising=sample.rising)
+        _, stuck_share = _summary_ms(sample, rising=sample.rising)
         is_censored = stuck_share > 0
-    if is_censored:
-        return _survival_curve(sample.elapsed_ns, sample.completed)
-    return _survival_curve(sample.latency_ns, sample.latency_ns >= 0)
+    used = sample if is_censored else sample.uncensored()
+    return survival_curve(used.elapsed_ns, used.completed, used.repeats)
 
 
-def _summary_ms(elapsed_ns: Integers, completed: Mask, *, rising: bool) -> tuple[list[float], float]:
+def _summary_ms(sample: LatencySamples, *, rising: bool) -> tuple[list[float], float]:
     """Return the mean, percentiles and maximum, and the fraction of stuck operations.
 
     If the backlog is ``rising``, every operation in flight at the end counts as stuck.
     """
     import numpy as np
 
-    ordered, survival = _survival_curve(elapsed_ns, completed)
+    ordered, survival = survival_curve(sample.elapsed_ns, sample.completed, sample.repeats)
     ranks = [int((survival > 1 - percentile + ROUNDING).sum()) for percentile in PERCENTILES]
     longest_ns = int(ordered[-1])
     unfinished = float(survival[-1])

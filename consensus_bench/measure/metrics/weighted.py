@@ -109,7 +109,7 @@ def _was_up(counts: Integers) -> Mask:
 def _counts(runs: _Runs) -> Integers:
     import numpy as np
 
-    return np.array([[len(site.elapsed_ns) for site in run] for run in runs])
+    return np.array([[site.size for site in run] for run in runs])
 
 
 def _fractions(values: NDArray[np.float64], axis: int) -> NDArray[np.float64]:
@@ -209,14 +209,14 @@ def _censored_where_stuck(runs: _Runs) -> _Runs:
     for site in zip(*runs, strict=True):
         over_runs = summarise(pooled(site))
         is_bounded = math.inf not in (over_runs.mean_ms, over_runs.max_ms)
-        by_site.append([_uncensored(sample) if is_bounded else sample for sample in site])
+        by_site.append([sample.uncensored() if is_bounded else sample for sample in site])
     return [*zip(*by_site, strict=True)]
 
 
 def uncensored_if_few(sample: LatencySamples) -> LatencySamples:
     """For a site of a run in which nothing is stuck. If a quiet site's only operation comes late, it looks stuck."""
     all_ended = len(sample.latency_ns) == len(sample.elapsed_ns)
-    return _uncensored(sample) if all_ended and len(sample.elapsed_ns) < _FEW else sample
+    return sample.uncensored() if all_ended and len(sample.elapsed_ns) < _FEW else sample
 
 
 def _mixture(runs: _Runs, shares: Sequence[float]) -> tuple[list[LatencySamples], list[float]]:
@@ -241,7 +241,7 @@ def weighted_in_run(
     together = for_each_kind(kinds, lambda kind: summarise(samples[kind]))
     sites = [samples_by_kind(operations.at_site(n), window, metric, kinds) for n in range(len(shares))]
     if not together[""].stuck_share:
-        sites = [{kind: _uncensored(sample) for kind, sample in site.items()} for site in sites]
+        sites = [{kind: sample.uncensored() for kind, sample in site.items()} for site in sites]
 
     def of_kind(kind: str) -> dict[str, float]:
         return weighted_statistics([[site[kind] for site in sites]], shares, together[kind])
@@ -252,8 +252,7 @@ def weighted_in_run(
 
 def weighted_over_runs(runs: Sequence[tuple[Operations, Window]], shares: Sequence[float]) -> dict[str, float]:
     """Like ``weighted_in_run``, for the response times of ``runs``, and with their count."""
-    samples, together = _response_times(runs, len(shares))
-    return {"count": together.count, **weighted_statistics(samples, shares, together)}
+    return weighted_responses([response_samples(*run, len(shares)) for run in runs], shares)
 
 
 def weighted_survival(
@@ -262,7 +261,7 @@ def weighted_survival(
     """Return the distinct response times of ``runs`` in ns, in ascending order, and the share above each."""
     import numpy as np
 
-    samples, together = _response_times(runs, len(shares))
+    samples, together = _split([response_samples(*run, len(shares)) for run in runs])
     if together.mean_ms is None:
         return np.empty(0, np.int64), np.empty(0)
 
@@ -271,18 +270,20 @@ def weighted_survival(
     return latency_ns[is_last], 1 - reached[is_last].round(9)  # the sum of all weights is then exactly 1
 
 
-def _response_times(runs: Sequence[tuple[Operations, Window]], sites: int) -> tuple[_Runs, Latencies]:
-    """Return the samples of ``runs``, and the statistics over all their operations."""
-    by_run = []
-    of_all_sites = []
-    for operations, given in runs:
-        window = with_stalls(given, operations)
-        whole = latency_samples(operations, window, "execute")
-        by_site = [latency_samples(operations.at_site(n), window, "execute") for n in range(sites)]
-        by_run.append(by_site if summarise(whole).stuck_share else [*map(_uncensored, by_site)])
-        of_all_sites.append(whole)
-    return by_run, summarise(pooled(of_all_sites))
+def response_samples(operations: Operations, given: Window, sites: int) -> list[LatencySamples]:
+    """Return the response times of a run: those of all its operations, followed by those of each site."""
+    window = with_stalls(given, operations)
+    whole = latency_samples(operations, window, "execute")
+    by_site = [latency_samples(operations.at_site(n), window, "execute") for n in range(sites)]
+    return [whole, *(by_site if summarise(whole).stuck_share else map(LatencySamples.uncensored, by_site))]
 
 
-def _uncensored(sample: LatencySamples) -> LatencySamples:
-    return sample._replace(elapsed_ns=sample.latency_ns, completed=sample.latency_ns >= 0, rising=False, half=None)
+def weighted_responses(runs: _Runs, shares: Sequence[float]) -> dict[str, float]:
+    """Return the count and the ``weighted_statistics``, given the ``response_samples`` of each run."""
+    samples, together = _split(runs)
+    return {"count": together.count, **weighted_statistics(samples, shares, together)}
+
+
+def _split(runs: _Runs) -> tuple[_Runs, Latencies]:
+    """Divide ``response_samples`` into those of the sites, and the statistics over all operations."""
+    return [run[1:] for run in runs], summarise(pooled([run[0] for run in runs]))

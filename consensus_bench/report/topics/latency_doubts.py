@@ -80,6 +80,6 @@ def is_partly_growing(runs: LatencyRuns, protocol: str) -> bool:
 def waits_for_timeout(runs: LatencyRuns, protocol: str, kind: str = "", site: str = ALL_SITES) -> bool:
     """Whether the client timeout sets the tail, so that it hides the protocol's own speed.
 
-    A study has no p99 over all seeds, and the mean of theirs would hide the timeout, so any one seed counts.
+    Without a p99 over all seeds, any one seed counts, because the mean of theirs would hide the timeout.
     """
     return runs.manifest.scenario.client_timeout_ms <= runs.most(protocol, prefixed(kind, "p99_ms"), site) < math.inf

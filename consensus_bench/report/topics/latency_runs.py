@@ -6,7 +6,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from statistics import fmean
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from msgspec.structs import replace
 
@@ -21,6 +21,9 @@ from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import ALL_SITES, Estimate
 
+PooledCells: TypeAlias = Mapping[tuple[str, str, str], Mapping[str, float]]
+"""By protocol, site and metric, and then by column."""
+
 _POOLED: Final = "ALL"
 _STEADY_FACTOR: Final = 1.05
 _ELECTED_FACTOR: Final = 2.0
@@ -32,15 +35,17 @@ _BELOW_BEST_SEED: Final = 0.75
 class LatencyRuns:
     """The rows of ``summary.csv``, or those of one combination of a study, with the manifest of their runs.
 
-    Rows that pool the seeds are used if there are any. A study's further columns are optional: ``leader_changes``,
-    ``injected_faults``, ``below_lower_bound``, ``falls_behind`` and ``outage_ms``.
+    Rows that pool the seeds are used if there are any. A study has their latencies apart, in ``pooled``. Its further
+    columns are optional: ``leader_changes``, ``injected_faults``, ``below_lower_bound``, ``falls_behind`` and
+    ``outage_ms``.
     """
 
-    def __init__(self, rows: Frame, manifest: Manifest) -> None:
+    def __init__(self, rows: Frame, manifest: Manifest, pooled: PooledCells | None = None) -> None:
         if "in_time_share" in rows and len({*(manifest.shares or {}).values()}) > 1:
             rows = rows.assign(in_time_share=availability_by_share(rows, manifest))
         self.rows = rows
         self.manifest = manifest
+        self._pooled = pooled or {}
         self._records: dict[tuple[str, str, str], dict[str, dict[str, Any]]] = {}
         self._by_seed: dict[tuple[str, str, str, str], dict[int, float]] = {}
         columns = [*rows.columns]  # ``records`` converts each cell, which would take most of a large study's time
@@ -72,8 +77,14 @@ class LatencyRuns:
         """Return the value over all seeds, or NaN. Without a pooled row, ``combine`` gives it."""
         if _POOLED in self._records.get((protocol, site, metric), ()):
             return self._cell(protocol, column, site, metric, _POOLED)
+        if (pooled := self.pooled(protocol, column, site, metric)) is not None:
+            return pooled
         values = self.by_seed(protocol, column, site, metric).values()
         return combine(values) if values else math.nan
+
+    def pooled(self, protocol: str, column: str, site: str = ALL_SITES, metric: str = "execute") -> float | None:
+        """Return a study's statistic over the operations of all seeds, or None if it stores none."""
+        return self._pooled.get((protocol, site, metric), {}).get(column)
 
     def total(self, protocol: str, column: str, site: str = ALL_SITES) -> float:
         """Return a count over all seeds, or NaN."""

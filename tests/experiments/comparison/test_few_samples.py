@@ -5,8 +5,8 @@ import math
 import pytest
 
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
-from consensus_bench.experiments.comparison.scorecard import populations
 from consensus_bench.measure.execution import measure
+from consensus_bench.measure.metrics.populations import populations
 from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.scenario.resolve import prepare

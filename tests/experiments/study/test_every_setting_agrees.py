@@ -5,6 +5,7 @@ setting fails until ``VALUES`` has two for it. ``OTHER_RUNS`` and ``OTHER_REPORT
 """
 
 import json
+import re
 from functools import cache
 from tempfile import TemporaryDirectory
 from typing import Annotated, NamedTuple, get_args, get_origin
@@ -20,6 +21,7 @@ from consensus_bench.experiments.study.parts import parts_of
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
+from consensus_bench.measure.metrics.histograms import WIDTH
 from consensus_bench.report.common.outcomes.checks import general_warnings
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.memo import remembering
@@ -52,11 +54,12 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "preferred_leaders": ("Virginia", "Tokyo", {"leader": "Virginia"}), "leader": ("best", "none"),
     "workload": ("conflict", "ycsb-b"), "profile": ("m5-large", "zero"), "jitter": ("none", "lognormal:0.3"),
     "duration": (3, 9), "warmup": (0.5, 1), "client_timeout": (10000, 500), "local_rtt": (0.2, 10), "method": (2, 1),
-    "zone_rtt": (30, 60, {"sites": "Virginia:3"}), "faults": ("none", "crash:leader@1"),
+    "zone_rtt": (30, 60, {"sites": "Virginia:3"}), "faults": ("none", "crash:leader@1", {"runs": 2}),
     "nemesis": ("safe", "pause", {"runs": 3}),
     "processes": ("none", "consensus_bench.examples:replication_lag"), "clients": (2, 20), "rate": (0, 60),
     "conflict": (2, 100), "zipf_constant": (0.5, 1.3, {"workload": "zipf"}), "locality": (0, 90, {"workload": "zipf"}),
-    "groups": (1, 3, GROUPS), "leaders": ("spread", "one-site", GROUPS), "read_percent": (0, 90), "size": (16, 65536),
+    "groups": (1, 3, GROUPS), "leaders": ("spread", "one-site", GROUPS), "read_percent": (0, 90, {"runs": 2}),
+    "size": (16, 65536),
     "read_by": ("log", "local", READS), "election_timeout": ("1000,2000", "500,600"), "heartbeat": (100, 30),
     "raft.max_backoff_ms": (0, 10_240),
     "background": ("none", "lossy-link:all,rate=0.05"), "at": (2, 3), "settle": (2, 1), "restart_after": (0.5, 4),
@@ -180,23 +183,27 @@ def experiments(kind, name, entry):
     return shown("study", json.dumps(study)), [shown(kind, json.dumps(each)) for each in (first, second)]
 
 
+def tolerance(name, seeds, usual):
+    """A percentile of several seeds comes from histograms."""
+    return WIDTH if seeds > 1 and re.search(r"p\d+_ms", name) else usual
+
+
 def assert_same_scores(cell, command, seeds):
-    """A command pools the operations of its runs, so with several seeds only the availability is the same."""
     ours, theirs = (each.reset_index().set_index("protocol") for each in (cell, command.scores))
     shared = ours.select_dtypes(float).columns.intersection(theirs.columns)
-    if seeds > 1:
-        shared = shared.intersection(["in_time_share"])
+    if seeds > 1 and command.manifests[0].kind == "compare":  # its worst run is in ``results.csv`` of both
+        shared = shared.difference(["leader_changes"])
     for key, expected in theirs[shared].stack().dropna().items():
         if key != ("epaxos", "leader_changes"):  # NaN in a study, and 0 in a comparison
-            assert ours.at[key] == pytest.approx(expected, rel=1e-4, abs=1e-5), key
+            assert ours.at[key] == pytest.approx(expected, rel=tolerance(key[1], seeds, 1e-4), abs=1e-5), key
 
 
-def assert_same_estimates(rows, command):
+def assert_same_estimates(rows, command, seeds):
     """Whatever both have in ``results.csv`` is the same, also at single sites."""
     shared = rows.merge(command.estimates, on=["condition", "protocol", "site", "measure"])
     assert len(shared) >= rows["protocol"].nunique()
     for row in shared.itertuples():
-        assert row.value_x == pytest.approx(row.value_y, rel=1e-3, abs=1e-5), row
+        assert row.value_x == pytest.approx(row.value_y, rel=tolerance(row.measure, seeds, 1e-3), abs=1e-5), row
 
 
 def assert_same_notes(study, number, command):
@@ -245,6 +252,6 @@ def test_a_study_shows_what_its_command_shows(kind, name, entry):
 
         seeds = len(command.manifests[0].seeds)
         assert_same_scores(cells[number], command, seeds)
-        if seeds == 1 or kind == "failover":
-            assert_same_estimates(estimates[number], command)
-            assert ours["values"] == {key: pytest.approx(each, rel=1e-3) for key, each in theirs["values"].items()}
+        assert_same_estimates(estimates[number], command, seeds)
+        rel = WIDTH if seeds > 1 and kind == "compare" else 1e-3
+        assert ours["values"] == {key: pytest.approx(each, rel=rel) for key, each in theirs["values"].items()}

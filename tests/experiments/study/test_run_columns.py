@@ -4,10 +4,10 @@ import pandas as pd
 import pytest
 
 from consensus_bench.api.running import run_experiment
-from consensus_bench.experiments.comparison.scorecard import POPULATION_COLUMNS
 from consensus_bench.experiments.study.parts import columns
 from consensus_bench.folder.comparison import BY_SITE
 from consensus_bench.folder.latency_tables import CONFLICT, COSTS, LOAD, OF_REPLICA, RESOURCES, SUMMARY
+from consensus_bench.measure.metrics.populations import POPULATION_COLUMNS
 from consensus_bench.measure.outcome import Numbers
 
 

@@ -1,0 +1,31 @@
+"""The values that the runs of one protocol have at one combination, and the value that stands for them all."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from statistics import fmean
+
+
+class Seeds(dict[int, float]):
+    """The values of single runs by seed. ``pooled`` is that of all their operations together, if it is known."""
+
+    def __init__(self, by_seed: Mapping[int, float], pooled: float | None) -> None:
+        super().__init__(by_seed)
+        self.pooled = pooled
+
+
+def pooled_of(runs: Mapping[int, float]) -> float | None:
+    """Return the value of all operations together, or None."""
+    return runs.pooled if isinstance(runs, Seeds) else None
+
+
+def centre_of(runs: Mapping[int, float]) -> float:
+    """Return the value of all operations together, or else the mean of the runs."""
+    pooled = pooled_of(runs)
+    return fmean(runs.values()) if pooled is None else pooled
+
+
+def centred(runs: Mapping[int, float]) -> dict[int, float]:
+    """Shift the finite values of ``runs`` so that their mean is the plotted one. Their spread stays."""
+    shift = centre_of(runs) - fmean(runs.values())
+    return {seed: value + shift for seed, value in runs.items()}
