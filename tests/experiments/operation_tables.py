@@ -1,4 +1,4 @@
-"""Tables of client operations, written down by hand, mostly in milliseconds."""
+"""Tables of client operations, written down as lists, mostly in milliseconds."""
 
 import numpy as np
 
