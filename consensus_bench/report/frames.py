@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias, cast
 
 if TYPE_CHECKING:
@@ -19,6 +19,43 @@ else:
 def records(frame: Frame) -> list[dict[str, Any]]:
     """Return each row as its cells by column."""
     return cast("list[dict[str, Any]]", frame.to_dict("records"))
+
+
+def lazy_records(frame: Frame) -> list[Mapping[str, Any]]:
+    """Like ``records``, but convert only the columns that are read. A whole study's cells would fill the memory."""
+    columns = _Columns(frame)
+    return [_LazyRecord(columns, number) for number in range(len(frame))]
+
+
+class _Columns(dict[str, list[Any]]):
+    """The columns of ``frame`` that have been read."""
+
+    def __init__(self, frame: Frame) -> None:
+        self.frame = frame
+        self.names = dict.fromkeys(frame.columns)
+
+    def __missing__(self, name: str) -> list[Any]:
+        if name not in self.names:
+            raise KeyError(name)
+        self[name] = self.frame[name].tolist()
+        return self[name]
+
+
+class _LazyRecord(Mapping[str, Any]):
+    __slots__ = ("_columns", "_number")
+
+    def __init__(self, columns: _Columns, number: int) -> None:
+        self._columns = columns
+        self._number = number
+
+    def __getitem__(self, name: str) -> Any:
+        return self._columns[name][self._number]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._columns.names)
+
+    def __len__(self) -> int:
+        return len(self._columns.names)
 
 
 def json_rows(frame: Frame) -> list[dict[str, Any]]:

@@ -18,7 +18,7 @@ from consensus_bench.report.common.outcomes.caveats import too_short, with_local
 from consensus_bench.report.common.outcomes.verdicts import is_left_to_chance
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
 from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
-from consensus_bench.report.frames import Frame
+from consensus_bench.report.frames import Frame, lazy_records
 from consensus_bench.report.model import ALL_SITES, Estimate
 
 PooledCells: TypeAlias = Mapping[tuple[str, str, str], Mapping[str, float]]
@@ -48,8 +48,7 @@ class LatencyRuns:
         self._pooled = pooled or {}
         self._records: dict[tuple[str, str, str], dict[str, dict[str, Any]]] = {}
         self._by_seed: dict[tuple[str, str, str, str], dict[int, float]] = {}
-        columns = [*rows.columns]  # ``records`` converts each cell, which would take most of a large study's time
-        self.records = [dict(zip(columns, cells, strict=True)) for cells in rows.to_numpy(object).tolist()]
+        self.records = lazy_records(rows)
         for row in self.records:
             by_seed = self._records.setdefault((row["protocol"], row["site"], row["metric"]), {})
             by_seed[str(row["seed"])] = row
