@@ -18,6 +18,8 @@ it is 10.
 """
 MAX_RUNS: Final = 1000
 """The maximum number of runs with ``--precision``, per protocol and combination of settings."""
+_BATCH: Final = 500
+"""The bootstrap holds this many resamples in memory."""
 
 
 class Interval(NamedTuple):
@@ -43,16 +45,22 @@ def interval(values: Sequence[float]) -> Interval:
     Uses Student's t interval (1908), or, with at least ``MIN_BOOTSTRAP_RUNS`` runs, the BCa bootstrap (Efron 1987),
     which does not assume normality.
     """
+    found = student_interval(values)
+    if len(values) < MIN_BOOTSTRAP_RUNS or not 0 < found.half < math.inf:
+        return found
+    import numpy as np
+
+    return _bootstrap(found.mean, (values,), np.mean)
+
+
+def student_interval(values: Sequence[float]) -> Interval:
+    """Student's t interval of the mean. It suits thousands of trials, for which the bootstrap takes quadratic time."""
     count = len(values)
     mean = math.fsum(values) / count
     if not math.isfinite(mean) or count == 1:
         return Interval(mean, -math.inf, math.inf)
     if min(values) == max(values):
         return Interval(mean, mean, mean)
-    if count >= MIN_BOOTSTRAP_RUNS:
-        import numpy as np
-
-        return _bootstrap(mean, (values,), np.mean)
     deviation = math.sqrt(math.fsum((value - mean) ** 2 for value in values) / (count - 1))
     half = _student(count) * deviation / math.sqrt(count)
     return Interval(mean, mean - half, mean + half)
@@ -193,7 +201,8 @@ def _bootstrap(found: float, samples: Sequence[Sequence[float]], statistic: Call
     """The bootstrap interval of ``statistic`` over paired ``samples``, with the point estimate ``found``."""
     from scipy.stats import bootstrap
 
-    ends = bootstrap(samples, statistic, paired=True, confidence_level=CONFIDENCE, random_state=1).confidence_interval
+    result = bootstrap(samples, statistic, paired=True, confidence_level=CONFIDENCE, random_state=1, batch=_BATCH)
+    ends = result.confidence_interval
     return Interval(found, float(ends.low), float(ends.high))
 
 

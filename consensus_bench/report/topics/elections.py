@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from consensus_bench.folder.elections import QUANTILES, TIMES, summary
 from consensus_bench.measure.metrics.definition import samples_needed
+from consensus_bench.measure.metrics.intervals import student_interval
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.estimates import exact, of_seeds, of_trials
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
@@ -62,7 +63,7 @@ def _times(protocol: str, elect_ms: Sequence[float | None]) -> Iterator[Row]:
         if name in _SHARES:
             estimate = of_trials(by_trial, _SHARES[name])
         elif name == "mean":
-            estimate = of_seeds(by_trial, is_steady=False)
+            estimate = _mean(by_trial)
         else:
             estimate = exact(math.inf if ms is None else ms)
 
@@ -76,6 +77,11 @@ def _times(protocol: str, elect_ms: Sequence[float | None]) -> Iterator[Row]:
             words={math.inf: "timed out"},
         )
         yield _row(protocol, label, measure, estimate)
+
+
+def _mean(by_trial: Mapping[int, float]) -> Estimate:
+    mean, low, high = student_interval([*by_trial.values()])
+    return Estimate(mean, min(by_trial.values()) if math.isinf(mean) else low, high, by_trial)
 
 
 def _count(protocol: str, key: str, label: str, count: int) -> Row:
