@@ -66,11 +66,11 @@ def latency_topic(runs: LatencyRuns) -> Topic:
 
 def latency_row(runs: LatencyRuns, kind: str = "", site: str = ALL_SITES) -> Row:
     """Return the mean and the p99 of the response time, for all operations or for one ``kind``."""
-    label = f"only the {kind}s" if kind else workload_label(runs.manifest)
+    label, phrase = (f"only the {kind}s", f"for {kind}s") if kind else _own_names(runs.manifest)
     return Row(
         condition=kind or OWN,
         label=label,
-        phrase=f"for {kind}s" if kind else f"{'for' if label in ('reads', 'writes') else 'with'} {label}",
+        phrase=phrase,
         measures=(MEAN, P99),
         cells={name: _mean_and_p99(runs, name, kind, site, "execute") for name in runs.protocols},
         site=site,
@@ -111,6 +111,17 @@ def workload_label(manifest: Manifest) -> str:
     if workload.keys == "conflict" and not workload.reads:
         return f"{workload.conflict:g} % on the hot key"
     return {0.0: "writes", 1.0: "reads"}.get(workload.reads) or f"{100 * workload.reads:.3g} % reads"
+
+
+def _own_names(manifest: Manifest) -> tuple[str, str]:
+    """Return the label and the phrase of the scenario's own row. A fault matters more than the workload."""
+    faults = manifest.scenario.faults
+    if len(faults) > 1 or manifest.settings.get("nemesis") is not None:
+        return "with the faults", "with the faults"
+    if faults:
+        return "with the fault", "with the fault"
+    label = workload_label(manifest)
+    return label, f"{'for' if label in ('reads', 'writes') else 'with'} {label}"
 
 
 def marked_tail(tail: Estimate, operations: float) -> Estimate:

@@ -54,6 +54,18 @@ def test_a_mean_has_students_interval_over_the_seeds():
     assert (mean.by_seed, tail.value, tail.is_rough) == ({1: 99, 2: 100, 3: 101}, 200, False)
 
 
+@pytest.mark.parametrize(
+    ("recorded", "phrase"),
+    [
+        ({}, "with 2 % on the hot key"),
+        ({"scenario": {"faults": [{"kind": "crash"}]}}, "with the fault"),
+        ({"scenario": {"nemesis": {}}}, "with the faults"),
+    ],
+)
+def test_a_fault_replaces_the_workload_as_the_condition(recorded, phrase):
+    assert latency_topic(runs_of(manifest=CLOSED_LOOP | recorded, raft=(100, 200))).rows[0].phrase == phrase
+
+
 def test_a_pooled_row_gives_the_value_and_the_seeds_its_range():
     runs = runs_of((1, 2, "ALL"), raft=(100, [200, 300, 280]))
     _, tail = latency_topic(runs).rows[0].cells["raft"]
