@@ -46,7 +46,7 @@ class LatencyRuns:
         self.rows = rows
         self.manifest = manifest
         self._pooled = pooled or {}
-        self._records: dict[tuple[str, str, str], dict[str, dict[str, Any]]] = {}
+        self._records: dict[tuple[str, str, str], dict[str, Mapping[str, Any]]] = {}
         self._by_seed: dict[tuple[str, str, str, str], dict[int, float]] = {}
         self.records = lazy_records(rows)
         for row in self.records:
