@@ -9,9 +9,9 @@ from typing import Any, TextIO
 import click
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.files.toml import to_toml
 from consensus_bench.inputs.latency.loading import CORRECTED, load_topology
 from consensus_bench.inputs.tabular.writing import write_rows
-from consensus_bench.scenario.toml import to_toml
 
 HERE = Path(__file__).parent
 

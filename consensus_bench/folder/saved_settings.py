@@ -7,13 +7,13 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract.registry import GROUPED, find_protocol, protocol_names, split_entry
+from consensus_bench.files.toml import load_toml
 from consensus_bench.folder.changed_inputs import changed_inputs
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.scenario.input_names import with_given_names
 from consensus_bench.scenario.option_defaults import default_values, inherited
 from consensus_bench.scenario.profile_tables import resolved
 from consensus_bench.scenario.scenario import Scenario
-from consensus_bench.scenario.toml import load_toml
 
 _NOT_COMPARED: Final = ("name",)
 _CHOSEN_BY_RELEASE: Final = (

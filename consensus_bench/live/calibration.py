@@ -12,13 +12,13 @@ from typing import Final
 from consensus_bench.contract import ConfigError, PropertyViolated
 from consensus_bench.files.output import check_output, writing
 from consensus_bench.files.signatures import PROFILE
+from consensus_bench.files.toml import to_toml
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.live.experiment import describe_host
 from consensus_bench.live.run import LiveRun
 from consensus_bench.live.scenario import LiveSetup
 from consensus_bench.live.wire import Counters
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.scenario.toml import to_toml
 
 DEFAULTS: Final = {"protocols": ["raft"], "duration": 10.0}
 _MIN_FSYNCS: Final = 10

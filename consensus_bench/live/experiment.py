@@ -18,6 +18,7 @@ from consensus_bench.experiments.failover.run import failover_results, precise_t
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.files.input_records import relative_name
 from consensus_bench.files.shell import quoted
+from consensus_bench.files.toml import to_toml
 from consensus_bench.folder.files import DEVIATION_FILE, FAILOVER_FILES
 from consensus_bench.folder.latency_tables import check_tables, conflict_table, load_table, main_tables, summary_table
 from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, read_manifest
@@ -43,7 +44,6 @@ from consensus_bench.scenario.failover import KIND, Failover
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario_file import scenario_toml
-from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.workload import Workload
 
 SIMULATED: Final = "simulated"

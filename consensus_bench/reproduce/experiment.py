@@ -11,8 +11,8 @@ from typing import Annotated, Any, Final, Literal, TypeAlias, TypeVar
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean, readable_error
+from consensus_bench.files.toml import load_toml
 from consensus_bench.migrations.experiments import EXPERIMENT_VERSION, migrate_experiment
-from consensus_bench.scenario.toml import load_toml
 
 SHIPPED: Final = Path(__file__).parent / "published"
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.files.documents import read_document
+from consensus_bench.files.toml import MAX_BYTES
 from consensus_bench.inputs.disks.fio import read_fio
 from consensus_bench.inputs.disks.histograms import read_histogram
 from consensus_bench.inputs.disks.measurement import MAX_MS, MIN_MS, Disk, Measurement
@@ -22,7 +23,6 @@ from consensus_bench.inputs.latency.notices import log_parsing
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.tabular.files import normalized
 from consensus_bench.inputs.tabular.numbers import float_or_nan
-from consensus_bench.scenario.toml import MAX_BYTES
 from consensus_bench.simulation.percentiles import Percentiles
 
 PERCENTILES_KEY: Final = "fsync_percentiles_ms"

@@ -16,6 +16,7 @@ import msgspec
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.files.input_records import is_recorded, recorded_values
 from consensus_bench.files.shell import quoted
+from consensus_bench.files.toml import parse_toml
 from consensus_bench.inputs.disks.measurement import Disk, Measurement
 from consensus_bench.inputs.disks.members import MEMBER, assigned, several_disks
 from consensus_bench.inputs.notices import Doubt, note_reading, warn_and_keep
@@ -31,7 +32,6 @@ from consensus_bench.scenario.measured_disks import (
     read_measurement,
     read_profile_file,
 )
-from consensus_bench.scenario.toml import parse_toml
 from consensus_bench.simulation.percentiles import mean_ms
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile, find_profile, profile_names
 from consensus_bench.topology.deployment import matching_sites

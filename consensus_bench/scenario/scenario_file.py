@@ -18,6 +18,7 @@ from msgspec import to_builtins
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import named_in
+from consensus_bench.files.toml import load_toml, to_toml
 from consensus_bench.inputs.notices import print_note
 from consensus_bench.inputs.workloads.sources import is_complete, is_workload_file
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION, migrate_scenario, split_saved
@@ -28,7 +29,6 @@ from consensus_bench.scenario.input_names import with_forward_slashes, without_c
 from consensus_bench.scenario.option_defaults import defaults_to_record
 from consensus_bench.scenario.saved_inputs import with_recorded_matrix, with_saved_inputs
 from consensus_bench.scenario.scenario import LOAD, Scenario
-from consensus_bench.scenario.toml import load_toml, to_toml
 from consensus_bench.simulation.faults.nemesis import with_nemesis_kinds
 from consensus_bench.simulation.profiles import DEFAULT_PROFILE
 from consensus_bench.simulation.workload import PRESETS

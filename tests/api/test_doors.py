@@ -21,6 +21,7 @@ from consensus_bench.experiments.failover import run as failover
 from consensus_bench.experiments.study import run as study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput import run as throughput
+from consensus_bench.files.toml import to_toml
 from consensus_bench.inputs.notices import kept_warnings
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.scenario.command_line import command_line
@@ -28,7 +29,6 @@ from consensus_bench.scenario.fields import as_text
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.scenario.scenario_file import saved_text
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
-from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.profiles import find_profile
 
 ALL = ("compare", "failover", "throughput")

@@ -31,12 +31,12 @@ from consensus_bench.cli.running import show_progress
 from consensus_bench.contract import ConfigError, PropertyViolated
 from consensus_bench.contract.registry import display_name
 from consensus_bench.files.input_records import relative
+from consensus_bench.files.toml import to_toml
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.flag_values import settings_of
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import Scenario, make_scenario
-from consensus_bench.scenario.toml import to_toml
 
 QUICK = [
     "--sites", ",".join(SITES), "--protocols", PRIMARY, "--runs", "1", "--duration", "1", "--warmup", "0.2",

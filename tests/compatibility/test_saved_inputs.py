@@ -9,6 +9,7 @@ from blank_figures import skip_reports
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
+from consensus_bench.files.toml import to_toml
 from consensus_bench.folder.changed_inputs import changed_inputs
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.manifest import manifest_settings
@@ -16,7 +17,6 @@ from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.saved_inputs import warn_of_changed_inputs
 from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.scenario.scenario_file import load_scenario
-from consensus_bench.scenario.toml import to_toml
 
 SAVED = Path("old/scenario.toml")
 PINGS = "source,destination,rtt_ms,note\nash,elm,20,SECRET\nash,oak,40,\nelm,oak,50,\n"

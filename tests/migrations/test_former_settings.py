@@ -13,12 +13,12 @@ from hypothesis import strategies as st
 import consensus_bench
 from consensus_bench.cli import group
 from consensus_bench.contract import ConfigError
+from consensus_bench.files.toml import to_toml
 from consensus_bench.migrations.nested import dotted
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION, migrate_scenario
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.scenario.scenario_file import load_scenario
-from consensus_bench.scenario.toml import to_toml
 
 STUDY = {"vary": {"size": [1, 2]}}
 TRIALS = {**STUDY, "kind": "failover"}

@@ -15,9 +15,9 @@ from consensus_bench.checking.soak.faults import changes_members, kinds_for, tur
 from consensus_bench.checking.soak.scenarios import AT_DEFAULT, Fixed, within_fault_model
 from consensus_bench.contract import ConfigError, HandOver
 from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.files.toml import to_toml
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import make_scenario
-from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.faults.kinds import Crash, ReorderingLink
 from consensus_bench.topology.matrix import split_zone
 

@@ -7,6 +7,7 @@ from unittest.mock import ANY
 import pytest
 
 from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.checking.soak import campaign
 from consensus_bench.cli import compare, failover, throughput
 from consensus_bench.cli.options import given_flags
 from consensus_bench.contract import ConfigError
@@ -187,6 +188,12 @@ def test_the_chosen_values_of_an_earlier_format_are_resolved_ones(at, overrides,
     scenario = repeat(tmp_path / "old.toml", Failover, **overrides)
     assert (scenario.duration, scenario.faults[0].time_ns("at") / 1e9) == expected
     assert (scenario.workload.clients, scenario.workload.rate) == (2, 0)
+
+
+def test_a_soak_gives_a_file_without_a_load_that_of_compare(tmp_path, monkeypatch):
+    monkeypatch.setattr(campaign, "run_scenario", lambda _scenario: None)
+    (tmp_path / "own.toml").write_text("protocols = ['raft']")
+    assert campaign.replay(tmp_path / "own.toml")[0].workload == repeat(tmp_path / "own.toml").workload
 
 
 def test_given_is_not_a_key():

@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from consensus_bench.cli.options import changes_from_flags
+from consensus_bench.files.toml import to_toml
 from consensus_bench.folder.manifest_file import write_manifest
 from consensus_bench.folder.saved_settings import changed_defaults, differences
 from consensus_bench.scenario.given import merged
@@ -14,7 +15,6 @@ from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.scenario.scenario_file import load_scenario, read_toml, scenario_toml
 from consensus_bench.scenario.study_grid import combinations, parse_vary, setups
-from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.world import World
 
 EVEN = (6.5, 6.5)

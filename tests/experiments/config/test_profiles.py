@@ -10,6 +10,7 @@ import pytest
 
 from consensus_bench.cli.options import changes_from_flags
 from consensus_bench.contract import ConfigError
+from consensus_bench.files.toml import to_toml
 from consensus_bench.scenario.entries import ineffective_options
 from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.profile_tables import COST_KEYS, profile_flags
@@ -17,7 +18,6 @@ from consensus_bench.scenario.resolve import Setup, prepare
 from consensus_bench.scenario.scenario import Scenario, make_scenario
 from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
 from consensus_bench.scenario.study_grid import combinations, parse_vary, setups
-from consensus_bench.scenario.toml import to_toml
 from consensus_bench.simulation.profiles import find_profile
 
 

@@ -13,6 +13,7 @@ from consensus_bench.api.running import run_experiment
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.experiments.comparison.workloads import alternatives
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.files.toml import to_toml
 from consensus_bench.live.scenario import prepare_live
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover
@@ -21,7 +22,6 @@ from consensus_bench.scenario.run_list import plan, rate_of
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.scenario.scenario_file import saved_text, scenario_toml
 from consensus_bench.scenario.study import StudyOptions
-from consensus_bench.scenario.toml import to_toml
 
 DISK = {"base": "zero", "fsync_ms": 1}
 ZONES = {"sites": ["Virginia:3"], "zone_rtt": 3, "profile": DISK, "clients": 10}

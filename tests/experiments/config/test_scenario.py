@@ -13,11 +13,11 @@ from hypothesis import strategies as st
 from text_checks import in_order
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.files.toml import to_toml
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.scenario import Scenario, make_scenario
 from consensus_bench.scenario.scenario_file import load_scenario
-from consensus_bench.scenario.toml import to_toml
 
 
 def write(folder: Path, text: str) -> Path:

@@ -13,11 +13,11 @@ import consensus_bench
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.files.toml import to_toml
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import Scenario, make_scenario
-from consensus_bench.scenario.toml import to_toml
 
 SITES = ["Virginia", "Ohio", "Oregon"]
 CONSUL = {"election_timeout": (5000, 10000), "heartbeat": 500}

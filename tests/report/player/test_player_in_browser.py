@@ -15,8 +15,8 @@ import consensus_bench
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.trace import Violation, read_trace
 from consensus_bench.contract import Command
+from consensus_bench.files.toml import to_toml
 from consensus_bench.report.player import page
-from consensus_bench.scenario.toml import to_toml
 from tools.live_browser import opened_tab
 
 HERE = Path(__file__).parent
