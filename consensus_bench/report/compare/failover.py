@@ -81,7 +81,7 @@ from consensus_bench.report.topics.real_code import failover_caveats, imdea_cave
 _OTHER_SITES, _CRASHED_SITE, _CONTENDED = RECOVERIES
 _SURVIVING: Final = (MAIN, "surviving sites", "at surviving sites")
 _AT_CRASH: Final = ("fault_site", "the crashed site", "at the crashed site")
-_HOT_KEY: Final = ("stopped_key", "interrupted hot key", "on an interrupted hot key")
+_HOT_KEY: Final = ("stopped_key", "hot key, crash mid-write", "on the hot key, if the crash interrupts a write to it")
 _NAMES: Final = {
     **dict.fromkeys((_OTHER_SITES, SURVIVING_SITES, WAITS[0], SURVIVING_WAIT), _SURVIVING),
     **dict.fromkeys((_CRASHED_SITE, INTERRUPTED_WAIT), _AT_CRASH),

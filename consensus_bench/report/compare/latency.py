@@ -107,7 +107,9 @@ def _notes(run: ComparisonFolder, topic: Topic, differing: Sequence[Row]) -> Ite
         has, its = ("has", "its") if len(leaderless) == 1 else ("have", "their")
         yield f"{joined(leaderless)} {has} no leader to reach or elect, but {its} writes can delay each other."
 
-    yield from dict.fromkeys([*latency_notes(latency_runs(run), topic.deciding_rows), *circumstances(run)])
+    runs = latency_runs(run)
+    yield from latency_notes(runs, topic.deciding_rows)
+    yield from circumstances(run, runs)
     for row in others:
         if row in differing:
             yield from seed_questions([row], row.phrase)

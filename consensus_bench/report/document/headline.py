@@ -173,7 +173,7 @@ def _trade_off(ranked: Sequence[_Quantity], found: Verdict) -> Iterator[str]:
 
 
 def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:
-    """Say whom the unbeaten protocols beat."""
+    """Say whom the unbeaten protocols beat, and against whom more data may decide."""
     winners: dict[tuple[str, ...], list[str]] = {}
     for name in protocols:
         kinds = {rival: found.duels[name, rival].kind for rival in protocols if rival != name}
@@ -181,7 +181,10 @@ def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:
         if beaten and "loss" not in kinds.values():
             winners.setdefault(beaten, []).append(name)
     for beaten, names in winners.items():
-        yield f"{display_names(names)} {'beats' if len(names) == 1 else 'beat'} {display_names(beaten)}."
+        claim = f"{display_names(names)} {'beats' if len(names) == 1 else 'beat'} {display_names(beaten)}"
+        rivals = (rival for rival in protocols if rival not in names)
+        unclear = [rival for rival in rivals if all(found.duels[name, rival].kind == "uncertain" for name in names)]
+        yield f"{claim}; against {display_names(unclear)}, {NO_WINNER['uncertain']}." if unclear else f"{claim}."
 
 
 def _unranked(rows: Sequence[Row]) -> Iterator[str]:

@@ -51,6 +51,11 @@ def said(*rows, **fields):
             "No protocol clearly beats all others: the mean is 90 ms for a, 120 ms for b and 160 ms for c. "
             "b beats c. Under a, the load is not sustained.",
         ),
+        (
+            {"a": (100, 200), "b": (130, 260), "c": (near(160, 0.5), near(320, 0.5))},
+            "No protocol clearly beats all others: the mean is 100 ms for a, 130 ms for b and 160 ms for c. "
+            "a beats b; against c, the order is unclear.",
+        ),
         ({"a": (166, 288)}, "Under a, the mean is 166 ms and the p99 288 ms."),
     ],
 )
