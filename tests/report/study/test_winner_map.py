@@ -193,7 +193,13 @@ def test_the_map_draws_every_kind_of_claim(tmp_path):
 
     [axes] = verdict_map(write(tmp_path, points, epaxos)).axes
     titles = [" ".join(text.get_text().split()) for text in axes.texts if text.get_weight() == "bold"]
-    assert titles == ["EPaxos is fastest", "Trade-off", "Tie", "Unclear", "Raft wins by the availability"]
+    assert titles == [
+        "EPaxos is fastest",
+        "Trade-off",
+        "Tie",
+        "Unclear",
+        "Raft wins by the share of time served within 1 s",
+    ]
 
 
 @pytest.mark.parametrize(("given", "drawn"), [(["300,600", "1000,2000"],) * 2, ([10, 2], [2, 10])])
