@@ -34,7 +34,8 @@ def saved(folder, **settings):
 
 def plan(source, command, overrides):
     kind = experiment(command)
-    return kind.plan(source.settings(kind.settings, overrides), "", lambda _note: None)
+    read = source.setup if issubclass(kind.settings, Scenario) else source.settings
+    return kind.plan(read(kind.settings, overrides), "", lambda _note: None)
 
 
 @pytest.mark.parametrize(("command", "overrides"), COMMANDS)

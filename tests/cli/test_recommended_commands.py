@@ -15,6 +15,7 @@ from consensus_bench.cli import _with_examples, group
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.manual import manual_root
 from consensus_bench.lab.user_protocols import spec_of
+from consensus_bench.scenario.scenario import Scenario
 
 SMALL = "--sites Virginia,Oregon,Dublin --runs 1 --jobs 1"
 PROBES = f"{SMALL} --duration 1 --warmup 0.2 --profile slow.toml"
@@ -52,7 +53,9 @@ def check(line):
 
     def plan(name, scenario, overrides, *_, **__):
         kind = experiment(name or read_scenario(scenario).kind)
-        kind.plan(read_scenario(scenario).settings(kind.settings, overrides), "", lambda _: None)
+        source = read_scenario(scenario)
+        read = source.setup if issubclass(kind.settings, Scenario) else source.settings
+        kind.plan(read(kind.settings, overrides), "", lambda _: None)
         raise Planned
 
     with pytest.MonkeyPatch.context() as patch, suppress(Planned):
