@@ -169,8 +169,8 @@ def test_timeouts_of_a_plan_apply_to_etcd(flags, heartbeat, failing_etcd):
 def test_load_is_light_by_default_and_the_recorded_command_keeps_it(file, flags, clients):
     live = prepare_live(ZONES | file, flags)
     assert live.simulated.scenario.workload.clients == clients
-    args = _command(live).split()
-    assert args[args.index("--clients") + 1] == str(clients)
+    is_open_loop = flags.keys() == {"faults"}  # its clients have no effect
+    assert ("--rate 100 " if is_open_loop else f"--clients {clients} ") in f"{_command(live)} "
 
 
 @pytest.mark.parametrize("given", [{}, {"route": "leader"}])
