@@ -15,7 +15,7 @@ def test_every_declared_measurement_is_a_column():
     numbers = [name for name, kind in Numbers.__annotations__.items() if kind.startswith(("int", "float"))]
     declared = {*numbers, *BY_SITE.metrics, *SUMMARY, *COSTS, *RESOURCES, *LOAD, *CONFLICT, *POPULATION_COLUMNS}
     settings = {"replica", "conflict_percent", "duration_s"}
-    assert declared - {*columns("")} == settings | {"saturated"}  # the verdict of a throughput search
+    assert declared - {*columns("")} == settings | {"saturated", "retried"}  # only a throughput search reads these
 
 
 @pytest.mark.slow
