@@ -299,8 +299,8 @@ def _each(groups: dict[str, list[str]]) -> str:
 
 def _span(quantity: _Quantity, protocols: Sequence[str]) -> str:
     texts = [*quantity.groups(protocols)]
-    if len(texts) == 1:
-        return texts[0]
+    if len({text.removeprefix("~") for text in texts}) == 1:
+        return max(texts, key=len)  # with the mark, if any value has it
     low, high = (texts[-1], texts[0]) if quantity.measure.better == "higher" else (texts[0], texts[-1])
     unit = f" {quantity.measure.unit}"
     return f"{low.removesuffix(unit) if high.endswith(unit) else low} to {high}"

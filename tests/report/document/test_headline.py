@@ -56,6 +56,7 @@ def said(*rows, **fields):
             "No protocol clearly beats all others: the mean is 100 ms for a, 130 ms for b and 160 ms for c. "
             "a beats b; against c, the order is unclear.",
         ),
+        ({"a": (166, 288), "b": (replace(near(166), is_rough=True), 288)}, "A tie: the mean is ~166 ms."),
         ({"a": (166, 288)}, "Under a, the mean is 166 ms and the p99 288 ms."),
     ],
 )
