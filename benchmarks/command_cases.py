@@ -65,7 +65,7 @@ CASES: Final = (
     Case("study-report", "report {0}", (_LARGE_STUDY,), "3,000 runs", target=0.25),
     Case("default-diff", "diff {0} {1}", (_DEFAULT, _SLOW_DISK), target=0.5),
     *_grown(
-        "compare", 6, "simulated s", _COMPARISON, f"cb.compare(no_sweeps=True, runs=1, duration=SIZE, {_KEYWORDS})"
+        "compare", 3, "simulated s", _COMPARISON, f"cb.compare(no_sweeps=True, runs=1, duration=SIZE, {_KEYWORDS})"
     ),
     *_grown(
         "failover", 1, "trials",
@@ -88,13 +88,13 @@ CASES: Final = (
         f"cb.study(dict(conflict='1:SIZE:1'), clients=2, runs=2, duration=2, {_KEYWORDS})",
     ),
     *_grown("elections", 100, "trials", f"elections --runs SIZE {_OUT}", f"cb.elections(runs=SIZE, {_KEYWORDS})"),
-    *_grown("run", 6, "simulated s", f"run {{0}}/scenario.toml --no-report {_OUT}", inputs=(_COMPARISON,)),
-    *_grown("report", 6, "simulated s", "report {0}", "cb.write_report('{0}')", inputs=(_COMPARISON,)),
-    *_grown("load", 6, "simulated s", "cb.load('{0}').scores", inputs=(_COMPARISON,)),
-    *_grown("view", 6, "simulated s", "view {0} --out v.html", "cb.view('{0}', out='v.html')", inputs=(_COMPARISON,)),
-    *_grown("plot", 6, "simulated s", "plot {0} --out out", "cb.plot('{0}', out='out')", inputs=(_COMPARISON,)),
+    *_grown("run", 3, "simulated s", f"run {{0}}/scenario.toml --no-report {_OUT}", inputs=(_COMPARISON,)),
+    *_grown("report", 3, "simulated s", "report {0}", "cb.write_report('{0}')", inputs=(_COMPARISON,)),
+    *_grown("load", 3, "simulated s", "cb.load('{0}').scores", inputs=(_COMPARISON,)),
+    *_grown("view", 3, "simulated s", "view {0} --out v.html", "cb.view('{0}', out='v.html')", inputs=(_COMPARISON,)),
+    *_grown("plot", 3, "simulated s", "plot {0} --out out", "cb.plot('{0}', out='out')", inputs=(_COMPARISON,)),
     *_grown(
-        "diff", 6, "simulated s", "diff {0} {1}", "cb.diff('{0}', '{1}')", inputs=(_COMPARISON, _OTHER_COMPARISON)
+        "diff", 3, "simulated s", "diff {0} {1}", "cb.diff('{0}', '{1}')", inputs=(_COMPARISON, _OTHER_COMPARISON)
     ),
     *_grown(
         "live", 2, "s",
