@@ -141,7 +141,8 @@ def _waits(trials: FaultTrials) -> Iterator[Note]:
     timeout_ms = manifest.scenario.client_timeout_ms
     own = by_protocol(trials.worst, manifest)
     if names := [name for name, rows in own.items() if lacks_quorum(rows, trials.column).mean() > 0.5]:
-        yield condition(f"Clients{_under(names, own)} wait for the fault to end, because no majority can serve them.")
+        clients = f"At {next(iter(trials.groups))}, clients{_under(names, own)}"
+        yield condition(f"{clients} wait for the fault to end, because no majority can serve them.")
 
     whole = trials.whole if isinstance(trials.fault, AdminCommand) else trials.worst
     is_lost = whole["retried"].gt(0) & whole["longest_wait_ms"].between(timeout_ms, math.inf, "left")
