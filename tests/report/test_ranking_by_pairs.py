@@ -2,13 +2,15 @@
 
 import math
 from itertools import permutations
+from statistics import fmean
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from consensus_bench.report.model import Estimate, Measure, Row
-from consensus_bench.report.ranking import verdict
+from consensus_bench.report.ranking import duel, gap, verdict
 
 MEAN = Measure(key="mean_ms", name="mean", number=str, better="lower", alike=0.05, paired="t")
 P99 = Measure(key="p99_ms", name="p99", number=str, better="lower", paired="t")
@@ -19,11 +21,20 @@ def near(value, noise=0.01):
     return Estimate(value, value * (1 - noise), value * (1 + noise))
 
 
-def ranked(**cells):
+def row(**cells):
     cells = {
         name: tuple(each if isinstance(each, Estimate) else near(each) for each in own) for name, own in cells.items()
     }
-    return verdict([Row(condition="own", label="own", measures=(MEAN, P99), cells=cells)])
+    return Row(condition="own", label="own", measures=(MEAN, P99), cells=cells)
+
+
+def ranked(**cells):
+    return verdict([row(**cells)])
+
+
+def of_seeds(*values):
+    """Its range is unbounded, so only the seeds can decide."""
+    return Estimate(fmean(values), by_seed=dict(enumerate(values)))
 
 
 estimates = st.builds(near, st.sampled_from([80, 97, 100, 103, 108, 160, math.inf]), st.sampled_from([0, 0.02, 0.3]))
@@ -38,6 +49,7 @@ clusters = st.dictionaries(st.sampled_from("abcd"), st.tuples(estimates, estimat
         ((130, 205), "win", ("b",)),
         ((math.inf, math.inf), "win", ("b",)),
         ((80, 260), "trade-off", ()),
+        ((80, near(260, 0.3)), "trade-off", ()),  # a deficit needs no confirmation
         ((97, 195), "tie", ()),
         ((near(80, 0.3), 200), "uncertain", ()),
         ((near(100, 0.3), 200), "uncertain", ()),
@@ -80,6 +92,59 @@ def test_seeds_confirm_a_lead_although_the_ranges_overlap():
     slow = Estimate(110, 60, 160, {1: 90, 2: 111, 3: 129})
     assert ranked(a=(quick, 200), b=(slow, 200)).winners == ("a",)
     assert ranked(a=(quick, 200), b=(Estimate(110, 60, 160, {1: 129, 2: 111, 3: 90}), 200)).kind == "uncertain"
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "kind"),
+    [
+        # With two seeds, the interval of a difference is its mean plus or minus 12.7 times half of its range.
+        (of_seeds(1, 2), of_seeds(1.50, 2.54), "win"),  # 0.52 +- 0.25
+        (of_seeds(1, 2), of_seeds(1.50, 2.60), "uncertain"),  # 0.55 +- 0.64
+        (of_seeds(1), of_seeds(9), "uncertain"),
+        (of_seeds(1, 2).doubted("why"), of_seeds(1.50, 2.54), "not ranked"),
+        (of_seeds(1, 2), of_seeds(1.50, 2.54).doubted("why"), "not ranked"),
+        # One seed differs by over 10 %. The whole interval must lie within 5.1, a tenth of the larger mean.
+        (of_seeds(1.0, 100), of_seeds(1.2, 100.4), "tie"),  # 0.3 +- 1.3
+        (of_seeds(1.0, 100), of_seeds(1.2, 100.95), "uncertain"),  # 0.58 +- 4.76
+        (of_seeds(1.2, 100.95), of_seeds(1.0, 100), "uncertain"),
+    ],
+)
+def test_two_seeds_decide_by_the_interval_of_their_difference(ours, theirs, kind):
+    assert duel([row(a=(ours, 200), b=(theirs, 200))], "a", "b").kind == kind
+
+
+@pytest.mark.parametrize(("one", "other", "share"), [(75, 100, 0.25), (100, 75, 0.25), (0, 3, 1), (0, 0, 0), (7, 7, 0)])
+def test_a_gap_is_a_share_of_the_larger_value(one, other, share):
+    assert gap(one, other) == share
+
+
+def test_a_win_lists_its_leads_with_their_margins():
+    leads = ranked(a=(75, 100), b=(100, 200)).duels["a", "b"].leads
+    assert [(lead.measure, lead.margin) for lead in leads] == [(MEAN, 0.25), (P99, 0.5)]
+
+
+@pytest.mark.parametrize(("least", "ours", "kind"), [(0.25, 75, "win"), (0.25, 76, "uncertain"), (0, 100, "tie")])
+def test_the_least_margin_is_enough_to_lead_and_an_equal_value_never_is(least, ours, kind):
+    measures = (replace(MEAN, least=least), P99)
+    assert duel([replace(row(a=(ours, 200), b=(100, 200)), measures=measures)], "a", "b").kind == kind
+
+
+def test_a_row_is_skipped_only_for_its_pairs_and_only_if_another_row_decides():
+    first = row(a=(50, 200), b=(100, 200), c=(100, 200))
+    second = replace(row(a=(900, 200), b=(100, 200), c=(100, 200)), skips=frozenset({frozenset("ab")}))
+    assert [duel([first, second], "a", rival).kind for rival in "bc"] == ["win", "trade-off"]
+    assert duel([second], "a", "b").kind == "loss"
+
+
+def test_a_doubt_holds_only_against_the_rivals_that_it_names():
+    unfair = near(50).doubted("why", high=math.inf, rivals={"b"})
+    duels = ranked(a=(unfair, 200), b=(100, 200), c=(100, 200)).duels
+    assert [duels[tuple(pair)].kind for pair in ("ab", "ba", "ac", "ca")] == ["not ranked", "not ranked", "win", "loss"]
+
+
+def test_a_protocol_without_a_cell_in_a_deciding_row_might_have_won():
+    found = verdict([row(a=(50, 200), b=(100, 200), c=(100, 200)), row(a=(50, 200), b=(100, 200))])
+    assert (found.kind, found.front, found.duels["a", "b"].kind) == ("not ranked", ("a", "b", "c"), "win")
 
 
 @seeded
