@@ -1,28 +1,16 @@
 """A lab simulates each run once, in any number of workers, and a closed one only recalls."""
 
 import pickle
-from typing import NamedTuple
 
 import pytest
 from four_sites import setup_with
 from msgspec.structs import replace
+from squares import Square, square
 
 from consensus_bench.lab.lab import Lab, Store
 from consensus_bench.lab.workers import Processes
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.run_list import plan
-
-
-class Square(NamedTuple):
-    number: int
-
-    @property
-    def weight(self):
-        return self.number
-
-
-def square(store, task):
-    return store.result(str(task.number), int, lambda: task.number**2)
 
 
 def counting(folder, simulated):
