@@ -6,7 +6,8 @@ import atexit
 import gc
 from typing import Final
 
-_YOUNG_OBJECTS: Final = 50_000
+_YOUNG_OBJECTS: Final = 10_000
+"""With many more, finished worlds leave the CPU's cache before they are collected, which doubles that cost."""
 
 
 def collect_rarely() -> None:
