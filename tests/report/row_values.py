@@ -9,9 +9,17 @@ def values(rows, protocol):
     """The values of ``protocol`` in ``rows`` and their details, by the key of their measure."""
     found = {}
     for row in (each for each in rows if isinstance(each, Row)):
+        _check_printable(row)
         cell = zip(row.measures, row.cells[protocol], strict=True) if protocol in row.cells else ()
         found |= {measure.key: each.value for measure, each in cell} | values(row.details, protocol)
     return found
+
+
+def _check_printable(row):
+    """A table, a headline and results.csv take these as text."""
+    words = [row.condition, row.label, row.phrase, row.site, row.between]
+    words += [word for each in row.measures for word in (each.key, each.name, each.noun, each.unit, each.number(1.0))]
+    assert all(isinstance(word, str) for word in words) and "None" not in " ".join(words)
 
 
 def texts(row, protocol):

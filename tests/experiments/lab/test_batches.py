@@ -66,6 +66,7 @@ def test_workers_start_only_if_tasks_can_overlap_or_must_run_apart(pools, jobs, 
     found = Lab(workers=Processes(jobs, apart=apart)).map(square, tasks(*range(1, count + 1)))
     assert found == [1, 4, 9][:count]
     assert [(pool.jobs, pool.first, pool.is_open) for pool in pools] == [(size, count, False) for size in sizes]
+    assert all(pool.numbers[0] == count for pool in pools)
 
 
 def test_a_later_batch_joins_the_busy_workers_and_yields_only_its_own_results(pools, tmp_path):

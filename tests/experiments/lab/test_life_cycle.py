@@ -2,10 +2,12 @@
 
 import errno
 import json
+import re
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from four_sites import setup_with
 from squares import Square
 
 from consensus_bench.contract import ConfigError
@@ -25,6 +27,7 @@ from consensus_bench.lab.output_folder import (
     new_folder,
     planner,
     resuming_reports,
+    run_scenario,
 )
 from consensus_bench.lab.workers import Processes
 
@@ -129,7 +132,7 @@ def test_the_checks_of_a_folder_are_the_same_when_it_is_reused():
 def test_a_complete_folder_is_reused_only_by_name_and_by_the_same_code():
     assert [computed(), computed(), computed(code="edited")] == [[1, 2, 3], [], [1, 2, 3]]
     assert [computed(out=None), computed(out=None)] == [[1, 2, 3]] * 2
-    assert len(named_folders("squares")) == 2
+    assert [bool(re.match(r"\d{8}-\d{6}-", path.name)) for path in named_folders("squares")] == [True, True]
 
 
 def test_ctrl_c_publishes_partial_tables_and_a_repeat_computes_the_rest():
@@ -321,6 +324,27 @@ def test_new_folders_are_named_by_their_time_and_listed_newest_first(monkeypatch
     *same_second, latest = (new_folder("x") for _ in range(4))
     assert [path.name.removeprefix("20010203-040506-") for path in same_second] == ["x", "2-x", "3-x"]
     assert (named_folders("x")[0], named_folders("y")) == (latest, [])
+
+
+@pytest.mark.usefixtures("unedited_checkout")
+def test_a_scenario_is_saved_with_its_inputs_and_sets_the_folder_and_the_workers():
+    setup = setup_with(out=str(OUT), jobs=3, name="mine")
+    steps, messages = [], []
+
+    def experiment(given, lab):
+        lab.notify(lab.workers.processes(9))
+        assert given is setup and (lab.draft({}) / "scenario.toml").exists()
+        lab.map(Squares().work, [Square(1)])
+        return Results({}, PASSED, 1)
+
+    found = run_scenario(experiment, setup, ["squares.csv"], lambda *step: steps.append(step), messages.append)
+    assert (found.folder, manifest("name"), messages, steps[-1]) == (OUT, ["mine"], [3], (1, 1, 1))
+    assert {"scenario.toml", "tables"} <= {*visible()}
+
+    (OUT / "manifest.json").unlink()
+    (OUT / "squares.csv").write_text("mine")
+    with pytest.raises(ConfigError, match=r"squares\.csv"):
+        run_scenario(experiment, setup, ["squares.csv"])
 
 
 def test_a_job_passes_on_its_setup():

@@ -79,6 +79,14 @@ def test_a_gap_is_the_longest_of_any_run_and_counts_are_totals():
     assert availability_row(runs, has_details=False).details == ()
 
 
+@pytest.mark.parametrize(
+    ("workload", "unit"), [({"rate": 400}, "responses"), ({"keys": "trace"}, "responses"), ({"clients": 1}, "time")]
+)
+def test_a_closed_loop_counts_time_and_any_other_load_responses(workload, unit):
+    row = availability_row(runs_with((1,), {"workload": workload}))
+    assert row.label.split()[0] == unit and row.label in row.measures[0].noun
+
+
 def test_with_groups_the_longest_wait_replaces_the_gaps():
     [wait] = availability_row(runs_with(longest_wait_ms=[900, 2500, 100])).details
     assert (values([wait], "raft"), wait.cells["raft"][0].is_least) == ({"longest_wait_ms": 2500}, False)

@@ -7,9 +7,11 @@ import pytest
 from fault_rows import crashes, trials_of
 from row_values import about, span, texts, values
 
-from consensus_bench.report.topics.downtime import delayed_rows, further_rows
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.report.topics.downtime import delayed_rows, downtime_topic, further_rows
 from consensus_bench.report.topics.fault_details import event_rows, site_operation_rows, site_rows
 from consensus_bench.report.topics.fault_latency import latency_rows, slowdown_row
+from consensus_bench.report.topics.fault_trials import study_trials
 from consensus_bench.report.topics.outage_times import phase_rows
 
 SHARES = {"shares": {"a": 3, "b": 1}}
@@ -162,3 +164,110 @@ def test_the_p95_has_its_own_parts_for_a_protocol_with_enough_trials():
     assert [(row.condition, row.label, row.measures[0].better) for row in (median, tail)] == [
         ("failover", name, "") for name in ("median", "p95")
     ]
+
+
+def outline(topic):
+    """Each row's condition and first measure, and whether that is ranked."""
+    return [(row.condition, row.measures[0].key, bool(row.measures[0].better)) for row in topic.rows]
+
+
+def test_a_table_has_the_surviving_sites_first_and_does_not_rank_the_faults_site():
+    at_a = {"longest_wait_ms": 3500, "leader_changes": [1, 1, 4]}
+    topic = downtime_topic(two_sites(at_a, {"crashed": True, "downtime_ms": [9000] * 3}))
+    assert outline(topic) == [
+        ("failover", "downtime_p50_ms", True), ("fault_site", "downtime_p50_ms", False),
+        ("failover", "longest_wait_p50_ms", True), ("failover", "mean_before_ms", False),
+        ("failover", "leader_changes", False), ("failover", "trials", False),
+    ]  # fmt: skip
+    assert [[*values([row], "raft").values()] for row in topic.rows] == [
+        [2000, 4000],
+        [9000, 9000],
+        [3500, 3500],
+        [100, 100],
+        [2],
+        [3],
+    ]
+    assert (topic.metric, topic.heading, topic.deciding, [row.site for row in topic.by_site]) == (
+        "failover",
+        "downtime",
+        (0,),
+        ["a", "b"],
+    )
+    assert all(row.label in row.phrase and not row.is_quoted for row in topic.rows[:3])
+
+
+def test_the_faults_site_is_quoted_if_it_has_most_users():
+    topic = downtime_topic(two_sites({"crashed": True}, {}))
+    assert topic.rows[1].is_quoted and any("75 %" in note for note in topic.notes)
+
+
+def test_trials_that_do_not_recover_are_counted_by_their_ending():
+    states = ["backlogged"] * 3 + ["unsettled", "slower", "slower", "unstable", "recovered"]
+    rows = crashes("raft", [1000] * 8, end_state=states, served_ops=[10, 20, 90, *[0] * 5], offered_ops=100)
+    topic = downtime_topic(trials_of(rows))
+    found = values(topic.rows[:1], "raft")
+    assert [found[f"{state}_trials"] for state in ("backlogged", "unsettled", "slower", "unstable")] == [3, 1, 2, 1]
+    assert (found["slower_of_trials"], texts(topic.rows[0].details[-1], "raft")) == (8, ["20 ops/s", "100 ops/s"])
+    assert (topic.rows[0].cells["raft"][0].high, any("--settle" in note for note in topic.notes)) == (inf, True)
+
+
+@pytest.mark.parametrize("total_ms", [4000, inf])
+def test_repeated_outages_are_ranked_by_their_share_of_the_time(total_ms):
+    rows = crashes("raft", [1000] * 5, outages=4, total_downtime_ms=total_ms, down_share=0.2, end_state="unstable")
+    topic = downtime_topic(trials_of(rows))
+    assert outline(topic)[:2] == [("failover", "downtime_p50_ms", False), ("failover", "down_share_p50", True)]
+    assert (topic.deciding, topic.heading, topic.data) == ((1,), "longest outage", {"outcomes": {}})
+    share = topic.rows[1]
+    assert values([share], "raft") == {
+        "down_share_p50": 0.2, "outages_p50": 4, "total_downtime_p50_ms": total_ms, "unstable_trials": 5,
+        "unstable_of_trials": 5,
+    }  # fmt: skip
+    assert [each.is_quoted for each in share.details] == [True, False, False]
+    assert span(share.cells["raft"][0]) == (0.2, 0.2, 0.2 if total_ms < inf else inf)
+    assert share.phrase == topic.rows[0].phrase
+
+
+def test_a_partition_counts_the_trials_that_are_down_until_it_heals():
+    rows = crashes("raft", [5000] * 3, until_healed=[1, 0, 0], no_quorum_ms=[0, 4000, 4000], retry_wait_ms=0)
+    topic = downtime_topic(trials_of(rows, fault="partition:leader|*@2+5"))
+    assert values(topic.rows, "raft")["until_healed_trials"] == 3
+    assert any("no majority" in note for note in topic.notes)
+
+
+def test_a_key_that_stops_is_timed_beside_the_outage_of_a_rival():
+    stalling = crashes("epaxos", [0] * 4, key_stall_ms=[0, 2000, 3000, 4000])
+    row = downtime_topic(trials_of(crashes("raft", [1500] * 4), stalling)).rows[1]
+    assert values([row], "epaxos") == {
+        "downtime_p50_ms": 3000,
+        "downtime_max_ms": 4000,
+        "stalled_trials": 3,
+        "stalled_of_trials": 4,
+    }
+    assert values([row], "raft") == {"downtime_p50_ms": 1500, "downtime_max_ms": 1500}
+    assert (row.condition, row.is_quoted, "key" in row.label and "key" in row.phrase) == ("stopped_key", True, True)
+
+
+def test_groups_have_the_time_until_the_last_leader_and_unusual_quorums_their_tolerance():
+    rows = crashes("raft", [nan] * 3, unavailable_ms=nan, longest_wait_ms=2000, last_leader_ms=[1200, 1500, 1900])
+    topic = downtime_topic(trials_of(rows, manifest={"sites": [*"abcde"], "tolerates": {"raft": 1}}))
+    found = values(topic.rows, "raft")
+    assert [found[key] for key in ("longest_wait_p50_ms", "last_leader_p50_ms", "tolerated_failures")] == [
+        2000,
+        1500,
+        1,
+    ]
+    assert outline(topic)[-3:] == [
+        ("failover", key, False) for key in ("last_leader_p50_ms", "tolerated_failures", "trials")
+    ]
+
+
+def test_a_study_has_the_trials_of_a_failover_run():
+    rows = crashes("raft", [0, 0], reported_downtime_ms=[1500, inf], fault="crash-leader", lost_replica=0)
+    rows = rows.drop(columns=["crashed", "after_ms"]).assign(mean_after_ms=70.0)
+    rows = pd.concat([rows, rows[rows["site"] == "a"].assign(site="b", lost_replica=1)], ignore_index=True)
+    trials = study_trials(rows, Manifest(protocols=["raft"], sites=["a", "b"]), {"raft": ["other"]})
+    assert trials.worst[["site", "downtime_ms", "ongoing", "after_ms"]].to_numpy().tolist() == [
+        ["a", 1500, False, 70],
+        ["a", inf, True, 70],
+    ]
+    assert (len(trials.groups), trials.fault.kind, trials.missed) == (2, "crash", {"raft": ["other"]})

@@ -7,6 +7,7 @@ import pandas as pd
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from row_values import about, span, texts, values
 
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.migrations.tables import migrate_capacity
@@ -15,7 +16,14 @@ from consensus_bench.report.model import Facts
 from consensus_bench.report.ranking import duel, verdict
 from consensus_bench.report.tidy import tidy_frame
 from consensus_bench.report.topics.maxima import maxima
-from consensus_bench.report.topics.throughput import estimated_topic, peak_topic, searched_topic
+from consensus_bench.report.topics.throughput import (
+    estimated_topic,
+    option_rows,
+    peak_topic,
+    searched_topic,
+    short_count,
+    three_digits,
+)
 
 BEST_CASE = {"execution_order": "pairwise", "rules": "sosp13"}
 
@@ -220,6 +228,95 @@ def test_a_win_that_needs_this_projects_order_of_execution_has_a_caveat(ops, rou
     assert [note.kind for note in topic.notes] == ["caveat"] * count
 
 
+@pytest.mark.parametrize(
+    ("ops", "searched_text", "estimated_text"), [(21_449, "21,400", "21k"), (996, "996", "1k"), (12.34, "12.3", "12")]
+)
+def test_a_maximum_is_printed_to_the_resolution_of_its_method(ops, searched_text, estimated_text):
+    assert (three_digits(ops), short_count(ops)) == (searched_text, estimated_text)
+
+
+@pytest.mark.parametrize(
+    ("resource", "reads", "verb", "limit"),
+    [("disk", 0, "stored per write", "disk"), ("network", 0.5, "sent per operation", "network, TCP window")],
+)
+def test_a_cost_is_printed_in_its_unit_and_says_what_is_moved(resource, reads, verb, limit):
+    costs = {"bytes_per_op": 61_440, "bottleneck_window_kb": 64, "link_rtt_ms": 80, "fills_tcp_window": 1}
+    topic = searched(search("raft", 100, resource=resource, **costs), workload={"reads": reads})
+    _, *rows = topic.rows[0].details
+    assert [texts(row, "raft") for row in rows] == [["60 KB"], ["64 KB"], ["80 ms"]]
+    assert (verb in rows[0].label, facts(topic)) == (True, {"limited by": {"raft": limit}})
+    assert values(topic.rows, "raft")["link_rtt_ms"] == 80
+
+
+def test_an_estimate_has_only_the_total_cpu_time_and_a_search_its_parts():
+    row = search("raft", 1900, "unbatched", bottleneck_us_per_op=500, message_us_per_op=400, messages_per_op=6)
+    brief, full = (topic_of(row).rows[0].details[1] for topic_of in (estimated, searched))
+    assert (texts(brief, "raft"), brief.is_minor, brief.details, "write" in brief.label) == (["500 µs"], True, (), True)
+    assert [(texts(each, "raft"), each.is_part) for each in full.details] == [(["400 µs"], True), (["100 µs"], True)]
+    assert values(estimated(row).rows, "raft") == {"max_throughput_ops": 1900, "bottleneck_us_per_op": 500}
+
+
+def test_the_loads_beside_a_maximum_are_not_ranked():
+    columns = {"low_ops": 400, "high_ops": 800, "keep_up_ops": 0, "saturation_ops": 700, "bottleneck_us_per_op": 1000}
+    topic = searched(search("raft", 600, **columns), scenario={"slo": {"p99_ms": 250}})
+    rows = [each for each in topic.rows[0].details if not isinstance(each, Facts)]
+    printed = [text for row in rows for text in texts(row, "raft")]
+    assert printed == ["400 ops/s", "800 ops/s", "1,000 µs", "60 %", "no load", "700 ops/s"]
+    assert not any(measure.better for row in rows for measure in row.measures)
+    assert (topic.metric, topic.rows[0].condition, rows[0].condition) == ("throughput", "configured", "configured")
+    assert ("target" in topic.rows[0].label, values(topic.rows, "raft")["low_ops"], topic.notes) == (True, 400, ())
+
+
+def test_a_maximum_summarises_what_its_seeds_recorded():
+    seeds = [
+        search("raft", 90, cpu_us_per_op=10, busiest_cpu_us_per_op=4, keep_up_ops=80, all_up_to_date=1, batch_size=2),
+        search("raft", 110, seed=2, cpu_us_per_op=30, busiest_cpu_us_per_op=6, keep_up_ops=70, all_up_to_date=0),
+    ]
+    [found] = maxima(pd.DataFrame(seeds), ["raft"]).values()
+    assert (found.cpu_us, found.busiest_cpu_us, found.keep_up_ops, found.lags) == (20, 5, 70, True)
+    assert (found.batches, found.has_assumed_cost, found.by_cpu_ops) == (True, False, 100)
+    assert (found.site, found.unserved_cause, found.estimate.by_seed) == ("", "", {1: 90, 2: 110})
+
+    [bare] = maxima(pd.DataFrame([{"protocol": "raft", "max_throughput_ops": 5}]), ["raft"]).values()
+    assert (span(bare.estimate), bare.variant, bare.resource, bare.batch_size) == ((5, 5, 5), "", "", None)
+    assert (bare.lags, bare.batches, bare.has_assumed_cost, bare.keep_up_ops) == (False, False, False, about(math.nan))
+
+
+@pytest.mark.parametrize(
+    ("row", "expected", "word"),
+    [
+        (search("raft", 100, resource="not saturated"), (100, 100, math.inf), "saturation"),
+        (search("raft", 0, resource="latency target"), (0, 0, 0), "target"),
+        (search("raft", 0, resource="no load sustained"), (0, 0, 0), "sustained"),
+        (search("raft", 100, "unbatched", "hot key"), (0, 100, 100), "hot key"),
+        (search("raft", 100, successor="oak"), (50, 100, 200), "leader"),
+    ],
+)
+def test_a_doubt_on_a_maximum_names_its_cause(row, expected, word):
+    [found] = searched(row).rows[0].cells["raft"]
+    assert (span(found), word in found.doubt, found.is_least) == (expected, True, word == "saturation")
+
+
+@pytest.mark.parametrize(
+    ("raft", "recorded", "expected"),
+    [
+        ({"low_ops": 50}, {}, ["Raft, the CPU cost of dependencies"]),
+        ({"low_ops": 99}, {}, []),
+        ({"resource": "unexplained"}, {}, ["Raft, the backlog grows"]),
+        ({"resource": "latency target", "saturation_ops": 2000}, {}, ["is close to the target"]),
+        ({"ops": 0, "resource": "latency target", "saturation_ops": 2000}, {}, ["exceeds the target"]),
+        ({"batch_size": 2}, {}, ["--route leader"]),
+        ({"batch_size": 2}, {"scenario": {"route": "leader"}}, []),
+        ({"batch_size": 2}, {"leaderless": []}, []),
+        ({"successor": "oak"}, {}, ["Raft is that with the new leader in oak", "--runs 3"]),
+        ({"resource": "no load sustained", "unserved_sites": "oak", "unserved_cause": "why"}, {}, ["light load: why"]),
+    ],
+)
+def test_an_unusual_search_has_its_note(raft, recorded, expected):
+    notes = searched(search("raft", **{"ops": 100} | raft), search("epaxos", 100), **recorded).notes
+    assert all(part in note for part, note in zip(expected, notes, strict=True))
+
+
 # Estimates
 
 RAFT = {"unbatched": 14, "thrifty": 16, "batched": 48, "forwarded": 95, "tuned": 96}
@@ -242,6 +339,24 @@ def test_the_best_options_decide_and_those_with_another_winner_are_shown(epaxos,
     assert outcome(topic) == expected
     assert [row.condition for row in topic.rows] == ["configured", *shown, "best"]
     assert topic.rows[-1].cells["epaxos"][0].value == max((RAFT | epaxos).values())
+
+
+def test_each_set_of_options_has_a_row_and_a_plain_search_stands_in_for_a_thrifty_one():
+    rows = option_rows(*inputs([*variants("raft", **RAFT), *variants("epaxos", unbatched=20, batched=60)]))
+    assert {name: [ops.value for (ops,) in row.cells.values()] for name, row in rows.items()} == {
+        "configured": [14, 20], "best": [96, 60], "batched": [48, 60], "unbatched": [14, 20], "thrifty": [16, 20],
+        "forwarded": [95],
+    }  # fmt: skip
+    assert all((row.condition, row.where) == (name, {"options": name}) for name, row in rows.items())
+    assert (rows["configured"].phrase, rows["best"].phrase) == (rows["unbatched"].phrase, rows["forwarded"].phrase)
+    assert values(rows.values(), "raft")
+
+
+@pytest.mark.parametrize(("profile", "heading"), [("zero", "order of magnitude"), ("mine", "estimate")])
+def test_only_a_profile_of_the_users_own_gives_more_than_an_order_of_magnitude(profile, heading):
+    topic = estimated(*variants("raft", unbatched=14, batched=48), profile={"name": profile})
+    assert (topic.metric, topic.heading, topic.deciding, topic.data) == ("throughput", heading, (1,), {})
+    assert "best options" in topic.rows[1].label
 
 
 @pytest.mark.parametrize(("ops", "expected"), [(114, "tie"), (116, ("epaxos",))])
@@ -375,3 +490,10 @@ def test_a_peak_loses_only_if_it_is_saturated(raft_ops, epaxos_utilisation, expe
     ]
     topic = peak_topic(*inputs(rows))
     assert (outcome(topic), numbers(topic)["peak_ops", "raft"]) == (expected, raft_ops)
+    assert span(topic.rows[0].cells["raft"][0]) == (raft_ops,) * 3
+    assert topic.rows[0].cells["epaxos"][0].is_least is (epaxos_utilisation < 1)
+    assert (topic.metric, topic.rows[0].where, values(topic.rows, "epaxos")) == (
+        "throughput",
+        {"options": "configured"},
+        {"peak_ops": 1000},
+    )
