@@ -123,10 +123,15 @@ def test_a_win_lists_its_leads_with_their_margins():
     assert [(lead.measure, lead.margin) for lead in leads] == [(MEAN, 0.25), (P99, 0.5)]
 
 
-@pytest.mark.parametrize(("least", "ours", "kind"), [(0.25, 75, "win"), (0.25, 76, "uncertain"), (0, 100, "tie")])
-def test_the_least_margin_is_enough_to_lead_and_an_equal_value_never_is(least, ours, kind):
+@pytest.mark.parametrize(("least", "ours", "kind"), [(0.25, 75, "win"), (0.25, 76, "uncertain")])
+def test_the_least_margin_is_enough_to_lead(least, ours, kind):
     measures = (replace(MEAN, least=least), P99)
     assert duel([replace(row(a=(ours, 200), b=(100, 200)), measures=measures)], "a", "b").kind == kind
+
+
+def test_an_equal_value_is_no_deficit_even_if_any_margin_counts():
+    measures = (replace(MEAN, least=0), P99)
+    assert duel([replace(row(a=(100, 100), b=(100, 200)), measures=measures)], "a", "b").kind == "win"
 
 
 def test_a_row_is_skipped_only_for_its_pairs_and_only_if_another_row_decides():

@@ -5,11 +5,14 @@ from contextlib import contextmanager
 from types import SimpleNamespace
 
 import pytest
+from four_sites import setup_with
+from msgspec.structs import replace
 from squares import Square, square
 
 from consensus_bench.lab.lab import Lab, Store
 from consensus_bench.lab.workers import Processes
 from consensus_bench.measure.run import Stopped
+from consensus_bench.scenario.run_list import plan
 
 
 @pytest.fixture
@@ -67,6 +70,13 @@ def test_workers_start_only_if_tasks_can_overlap_or_must_run_apart(pools, jobs, 
     assert found == [1, 4, 9][:count]
     assert [(pool.jobs, pool.first, pool.is_open) for pool in pools] == [(size, count, False) for size in sizes]
     assert all(pool.numbers[0] == count for pool in pools)
+
+
+@pytest.mark.parametrize(("order", "seeds"), [({}, [2, 1]), ({"in_order": True}, [1, 2])])
+def test_runs_start_like_other_tasks(order, seeds):
+    lab = Lab(workers=Processes(2))
+    lab.plan_runs([replace(run, weight=run.seed) for run in plan(setup_with(runs=2))], **order)
+    assert [run.seed for run in lab.unfinished] == seeds
 
 
 def test_a_later_batch_joins_the_busy_workers_and_yields_only_its_own_results(pools, tmp_path):

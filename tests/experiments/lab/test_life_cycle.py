@@ -295,6 +295,11 @@ def test_a_folder_is_found_again_until_its_report_is_written():
     assert run(out=None).path != first.path
 
 
+def test_a_folder_gives_its_simulator_to_its_store():
+    with folder_at(simulator=print).opened() as store:
+        assert store.simulator is print
+
+
 def test_a_named_folder_needs_no_claim_for_its_report():
     with resuming_reports():
         run()

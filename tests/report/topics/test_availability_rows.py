@@ -87,17 +87,27 @@ def test_a_closed_loop_counts_time_and_any_other_load_responses(workload, unit):
     assert row.label.split()[0] == unit and row.label in row.measures[0].noun
 
 
+def test_a_recorded_outage_replaces_the_longest_silence():
+    runs = changed(runs_with((1,), outage_ms=1200), "site == 'b'", outage_ms=3000)
+    assert values(availability_row(runs).details, "raft") == {"outage_ms": 1200, "site_outage_ms": 3000}
+
+
+def test_operations_without_a_response_widen_only_the_range_of_their_site():
+    runs = changed(runs_with(), "site != 'a'", unanswered=1)
+    assert [row.cells["raft"][0].high for row in latency_topic(runs).by_site[:2]] == [100, inf]
+
+
 def test_with_groups_the_longest_wait_replaces_the_gaps():
     [wait] = availability_row(runs_with(longest_wait_ms=[900, 2500, 100])).details
     assert (values([wait], "raft"), wait.cells["raft"][0].is_least) == ({"longest_wait_ms": 2500}, False)
 
 
 @pytest.mark.parametrize(
-    ("count", "expected"), [(33, [90, nan, nan]), (34, [90, 150, nan]), (3333, [90, 150, nan]), (3334, [90, 150, 400])]
+    ("count", "expected"), [(49, [90, nan, nan]), (50, [90, 150, nan]), (4999, [90, 150, nan]), (5000, [90, 150, 400])]
 )
 def test_a_percentile_needs_ten_operations_above_it(count, expected):
     cells = {"read_count": count, "read_p50_ms": 90, "read_p90_ms": 150, "read_p999_ms": 400}
-    runs = changed(runs_with(**cells), "site != 'b'", read_count=0, read_p50_ms=1)
+    runs = changed(runs_with((1, 2), **cells), "site != 'b'", read_count=0, read_p50_ms=1)
     row = percentile_row(runs, "read", "b")
     assert (row.condition, row.site, [*values([row], "raft").values()]) == ("read", "b", about(expected))
 

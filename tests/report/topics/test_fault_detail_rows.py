@@ -271,3 +271,17 @@ def test_a_study_has_the_trials_of_a_failover_run():
         ["a", inf, True, 70],
     ]
     assert (len(trials.groups), trials.fault.kind, trials.missed) == (2, "crash", {"raft": ["other"]})
+
+
+def test_the_trials_among_some_protocols_are_as_if_the_others_had_not_run():
+    def at_sites(name, *is_lost):
+        rows = crashes(name, [1000]).drop(columns="crashed").iloc[[0, 0, 1]]
+        return rows.assign(site=["a", "b", "ALL"], lost_replica=[*is_lost, 0])
+
+    trials = trials_of(at_sites("x", 0, 1), at_sites("y", 1, 1), unaffected=["u", "v"], missed={"x": ["y"]})
+    some = trials.among({"x", "u"})
+    assert [[[*rows["site"]] for rows in each.groups.values()] for each in (trials, some)] == [
+        [[*"abab"]],
+        [["a"], ["b"]],
+    ]
+    assert (some.unaffected, some.missed, some.fault) == (["u"], {"x": ["y"]}, trials.fault)

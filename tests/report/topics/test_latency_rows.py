@@ -178,7 +178,7 @@ def test_reads_and_writes_have_rows():
     values = {row.condition: [each.value for each in row.cells["raft"]] for row in (*topic.rows, commit_row(runs))}
     assert values == {"execute": [24, 200], "read": [10, 20], "write": [150, 250], "commit": [24, 200]}
     assert [row.cells["raft"][1].is_rough for row in topic.rows] == [False, False, True]
-    assert len(topic.by_site) == 3 * 2
+    assert (len(topic.by_site), topic.listed) == (3 * 2, (1, 2))
 
 
 def test_availability_counts_each_site_by_its_share():
