@@ -5,6 +5,7 @@ The explanation of a violation keeps its commands and replicas as values, becaus
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator
 from string import Formatter
 from typing import Any, Self, TypeAlias
@@ -18,6 +19,11 @@ def joined(names: Iterable[str], word: str = "and") -> str:
     """Join names as in "a, b and c"."""
     *first, last = names
     return f"{', '.join(first)} {word} {last}" if first else last
+
+
+def forward_slashes(path: str) -> str:
+    """Write ``path`` with the separator that all systems read. Outside Windows, a backslash is part of a name."""
+    return path.replace("\\", "/") if sys.platform == "win32" else path
 
 
 class ReplicaPart(msgspec.Struct, frozen=True, array_like=True, tag="replica"):

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.contract.files import decode, read_unpacked
+from consensus_bench.files.reading import decode, read_unpacked
 
 MAX_NESTING: Final = 64
 

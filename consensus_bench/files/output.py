@@ -23,7 +23,7 @@ from uuid import uuid4
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.contract.files import path_exists
+from consensus_bench.files.reading import path_exists
 from consensus_bench.files.signatures import has_signature, is_trace, output_kind
 
 CHECKSUMS: Final = ".consensus-bench.sums"

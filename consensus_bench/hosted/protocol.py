@@ -15,9 +15,9 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, HandOver, Message, Snapshot, user_code
 from consensus_bench.contract.errors import HostError
-from consensus_bench.contract.files import path_exists
 from consensus_bench.contract.replica import Implementation
 from consensus_bench.contract.values import handler_name
+from consensus_bench.files.reading import path_exists
 from consensus_bench.hosted.build import SOURCES, Recipe, built, manifest_of
 from consensus_bench.hosted.conformance import check_conformance
 from consensus_bench.hosted.options import options_type

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import Final
 
-from consensus_bench.contract.files import forward_slashes
+from consensus_bench.contract.text import forward_slashes
 
 OUTPUT_SETTINGS: Final = ("out", "trace", "calibrate")
 _EXAMPLE: Final = re.compile(r"(?:^|(?<=[=,:]))(?:\.[/\\])?docs[/\\]examples[/\\][\w.-]+")

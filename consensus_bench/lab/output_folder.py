@@ -21,10 +21,10 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
 import msgspec
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.files import path_exists
 from consensus_bench.contract.phases import phase
 from consensus_bench.contract.user_code import pinned, snapshots
 from consensus_bench.files.output import check_output, publish, write_atomically, write_error
+from consensus_bench.files.reading import path_exists
 from consensus_bench.folder.etcd_database import warn_of_database
 from consensus_bench.folder.files import PROCESS_FILES, RUNS
 from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, Violation, read_manifest, write_manifest

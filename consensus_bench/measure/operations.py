@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import numpy as np
     from numpy.typing import ArrayLike, NDArray
 
-    from consensus_bench.simulation.operations import Operations as OperationLog
+    from consensus_bench.simulation.operations import OperationLog
     from consensus_bench.simulation.world_state import Settings
 
     Integers: TypeAlias = NDArray[np.int64]

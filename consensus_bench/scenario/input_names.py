@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.contract.files import forward_slashes
+from consensus_bench.contract.text import forward_slashes
 from consensus_bench.files.input_records import given_name, is_recorded, relative_name
 from consensus_bench.migrations.input_copies import copied_name
 

@@ -27,7 +27,7 @@ KIND_CODES: Final = {kind: code for code, kind in enumerate(KINDS)}
 PATHS: Final = ("", "fast", "slow")
 
 
-class Operations:
+class OperationLog:
     """An append-only table in order of completion. Operations without a response come last."""
 
     __slots__ = ("_rows",)
@@ -47,7 +47,3 @@ class Operations:
         import numpy as np
 
         return np.frombuffer(self._rows, dtype=np.int64).reshape(-1, len(COLUMNS))
-
-    def column(self, name: str) -> NDArray[np.int64]:
-        """Return a view of one column."""
-        return self.table()[:, COLUMNS.index(name)]

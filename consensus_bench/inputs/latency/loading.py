@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
-from consensus_bench.contract.files import forward_slashes
+from consensus_bench.contract.text import forward_slashes
 from consensus_bench.files.input_records import is_recorded, without_quotes
 from consensus_bench.inputs.latency.assembly import assemble
 from consensus_bench.inputs.latency.frames import csv_bytes, is_table

@@ -8,7 +8,7 @@ from importlib.resources.abc import Traversable
 from typing import Final
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.files import decode, read_unpacked
+from consensus_bench.files.reading import decode, read_unpacked
 
 MAX_BYTES: Final = 256 << 20
 """The maximum file size after decompression."""

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.contract.files import decode
+from consensus_bench.files.reading import decode
 from consensus_bench.inputs.tabular.files import normalized, visible
 from consensus_bench.inputs.tabular.nested import Shapes, is_json, json_sheets, records, yaml_sheets
 from consensus_bench.inputs.tabular.pages import html_sheets, markdown_sheets

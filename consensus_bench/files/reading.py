@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gzip
 import io
-import sys
 import zlib
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
@@ -13,11 +12,6 @@ from consensus_bench.contract.errors import ConfigError
 
 if TYPE_CHECKING:
     from importlib.resources.abc import Traversable
-
-
-def forward_slashes(path: str) -> str:
-    """Write ``path`` with the separator that all systems read. Outside Windows, a backslash is part of a name."""
-    return path.replace("\\", "/") if sys.platform == "win32" else path
 
 
 def path_exists(path: Path) -> bool:
