@@ -20,6 +20,7 @@ from consensus_bench.folder.failover import fault_names
 from consensus_bench.measure.metrics.by_kind import operations_needed
 from consensus_bench.migrations.nested import setting_tables
 from consensus_bench.migrations.studies import PILOT_RATE, RUN_NAMES, RunNames, pilot_lengths
+from consensus_bench.scenario.election_grid import elections_at
 from consensus_bench.scenario.entries import ProtocolEntry
 from consensus_bench.scenario.failover import Failover, reroute_pairs
 from consensus_bench.scenario.foreign_code import foreign_code
@@ -40,7 +41,7 @@ from consensus_bench.simulation.world_state import Settings
 def former_points(manifest: Mapping[str, Any]) -> list[tuple[Point, list[str]]]:
     """Return each combination with the keys of its runs, or nothing if planning would run a user's code."""
     names = RUN_NAMES.get(manifest.get("code", {}).get("version"))
-    if names is None or _names_code(manifest["scenario"]) or manifest["scenario"].get("kind") == "elections":
+    if names is None or _names_code(manifest["scenario"]):
         return []
 
     data = in_current_format(names.scenario(manifest))
@@ -49,6 +50,8 @@ def former_points(manifest: Mapping[str, Any]) -> list[tuple[Point, list[str]]]:
     if data.get("kind") == "study":
         del data["kind"]
     try:
+        if data.get("kind") == "elections":
+            return [(with_input_labels(point), [*_election_keys(data, point, names)]) for point in grid]
         return [(with_input_labels(point), [*_keys(setup, names)]) for point, setup in setups(data, grid, "", kind.of)]
     except ConfigError:  # an input file is gone
         return []
@@ -59,6 +62,13 @@ def _names_code(scenario: Mapping[str, Any]) -> bool:
     keys = {key for table in setting_tables(scenario) for key in table}
     has_host = "lib-" in str(scenario.get("protocols"))
     return has_host or bool(keys & {"protocol", "process", "processes", "set"} or foreign_code(scenario))
+
+
+def _election_keys(data: Mapping[str, Any], point: Point, names: RunNames) -> Iterator[str]:
+    for label, settings, prepared in elections_at(data, point):
+        trial = replace(prepared.trial, options=names.election_options(prepared.trial.options))
+        hashed = (label, trial, prepared.since_crash_ns, prepared.trials, prepared.seed)
+        yield names.key(settings.protocol, _as_in(names, hashed, tuple))
 
 
 def _keys(setup: Setup, names: RunNames) -> Iterator[str]:

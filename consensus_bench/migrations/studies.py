@@ -22,6 +22,14 @@ class RunNames(NamedTuple):
     """Whether a trial's hash covered the name of its fault."""
     spreads_over_timeout: bool
     """Whether trials spread their fault over an election timeout, and not only over a heartbeat."""
+    later_options: frozenset[str]
+    """Those of the options below that the release did not have."""
+
+    def election_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a protocol's complete ``options`` as elections hashed them: only those of the release, in its order."""
+        order = _PAXOS_OPTIONS if "epochs" in options else _RAFT_OPTIONS
+        found = {name: options[name] for name in order.split() if name in options and name not in self.later_options}
+        return found | {"lease_ms": found["lease_ms"] or 1000.0} if "lease_ms" in found else found
 
     def fault_spread_ms(self, heartbeat_ms: float, timeout_ms: float, left_ms: float) -> float:
         """Return the interval over which trials spread a fault that is due ``left_ms`` before their end."""
@@ -61,6 +69,21 @@ _FIELDS: Final = (
 _ADDED_FIELDS: Final = (
     "batch_us connections fsync_percentiles_ms layout learners preloaded request_us route tcp_window_kb witnesses"
 )
+_RAFT_OPTIONS: Final = (
+    "heartbeat_ms election_timeout_ms retry_ms window queue_limit pre_vote check_quorum periodic_quorum_check "
+    "transfer_on_step_down tick_timeouts whole_ticks resubmit_requests max_inflight broadcast_commit batch_size "
+    "batch_ms thrifty reads follower_reads one_read_batch clock_drift_bound first_members snapshot_every witnesses "
+    "learners preferred_leaders"
+)
+_PAXOS_OPTIONS: Final = (
+    "heartbeat_ms election_timeout_ms retry_ms window queue_limit fast_retransmit phase1_quorum phase2_quorum "
+    "unsafe_quorums batch_size batch_ms thrifty broadcast_commit reads follower_reads one_read_batch lease_ms "
+    "clock_drift_bound pre_vote check_quorum periodic_quorum_check transfer_on_step_down tick_timeouts whole_ticks "
+    "epochs snapshot_every witnesses learners preferred_leaders"
+)
+_ADDED_OPTIONS: Final = (
+    "whole_ticks broadcast_commit follower_reads one_read_batch witnesses learners preferred_leaders"
+)
 _UNEVEN_COSTS: Final = {"receive_us": 12.5, "send_us": 0.5}
 RUN_NAMES: Final = {
     "0.2.0": RunNames(
@@ -72,6 +95,7 @@ RUN_NAMES: Final = {
         "v3.5 documentation; CPU per byte and per conflict, and disk bandwidth: assumed",
         has_named_trials=False,
         spreads_over_timeout=False,
+        later_options=frozenset(_ADDED_OPTIONS.split()),
     ),
     "0.3.0": RunNames(
         "ed59e57505e74a0a5bf6f96e71ee83da743253a8d2751b0466c14e3d2b9188d5",
@@ -83,6 +107,7 @@ RUN_NAMES: Final = {
         "window: Linux's default; CPU per byte and per conflict, and disk bandwidth: assumed",
         has_named_trials=True,
         spreads_over_timeout=True,
+        later_options=frozenset(),
     ),
 }
 """By the version in the study's manifest."""
@@ -95,6 +120,11 @@ _SEARCH_COLUMNS: Final = (
     "protocol", "seed", "max_throughput_ops", "bottleneck", "bottleneck_resource", "bottleneck_site", "cpu_us_per_op",
     "busiest_cpu_us_per_op", "saturation_ops",
 )  # fmt: skip
+_ELECTION_COLUMNS: Final = (
+    "protocol", "seed", "elections", "without_leader", "mean_ms", "min_ms", "p10_ms", "p50_ms", "p90_ms", "p99_ms",
+    "p999_ms", "max_ms",
+)  # fmt: skip
+_COLUMNS: Final = {"failover": _FAILOVER_COLUMNS, "throughput": _SEARCH_COLUMNS, "elections": _ELECTION_COLUMNS}
 PILOT_RATE: Final = 400.0
 """The load of the first run of a search."""
 
@@ -108,4 +138,4 @@ def pilot_lengths(warmup_s: float, duration_s: float, round_s: float, operations
 
 def former_columns(kind: str, summary: Sequence[str], width: int) -> tuple[str, ...]:
     """Name the ``width`` cells of a stored row. Those of a comparison are the first ones of today's ``summary``."""
-    return tuple({"failover": _FAILOVER_COLUMNS, "throughput": _SEARCH_COLUMNS}.get(kind, summary)[:width])
+    return tuple(_COLUMNS.get(kind, summary)[:width])

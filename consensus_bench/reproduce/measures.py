@@ -12,7 +12,6 @@ import numpy as np
 
 from consensus_bench.contract import PropertyViolated
 from consensus_bench.experiments.elections import run as elections
-from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.folder import elections as election_tables
 from consensus_bench.measure.execution import measure
@@ -27,6 +26,7 @@ from consensus_bench.measure.outcome import FaultImpact, Outcome
 from consensus_bench.measure.run import Stopped
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.reproduce.cases import Task
+from consensus_bench.scenario.election_setup import Prepared
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import plan
 

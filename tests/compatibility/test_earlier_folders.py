@@ -215,3 +215,18 @@ def test_a_study_of_format_2_reads_its_traces_as_it_did():
     Path("old.toml").write_text(f'version = 2\nprotocols = ["raft"]\n{design}')
     *_, last = prepare_study(read_toml(Path("old.toml"))).runs.values()
     assert len({*trace_of(last.subject.settings.workload).rows["time_ns"]}) == 3
+
+
+@pytest.mark.parametrize(
+    ("release", "keys"),
+    [
+        ("0.2.0", {"005bac515b55b0b514b7cd78", "0163afac1f3e2d9069e60d24", "07e6cbf5181b69a5cfbfeaec"}),
+        ("0.3.0", {"01d2d96899a2d11ffb804ebc", "05dc5f5a0aabeba47d090eee", "170f80dd1a9d5a666c456d5f"}),
+    ],
+)
+@pytest.mark.slow
+def test_elections_are_found_under_the_names_that_their_release_gave_them(release, keys):
+    scenario = {"kind": "elections", "protocols": ["raft", "multi-paxos", "raft-etcd"], "seeds": 20}
+    stored = {"format": 1, "kind": "study", "code": {"version": release}}
+    points = former_points(migrate_manifest(stored | {"scenario": scenario | {"vary": {"down": [0, 1]}}}))
+    assert keys <= {key for _, found in points for key in found}

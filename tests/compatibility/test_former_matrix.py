@@ -6,9 +6,9 @@ import pytest
 from released import unpack
 
 from consensus_bench.api.scenarios import read_scenario
-from consensus_bench.experiments.elections.resolve import prepare, scenario_text
 from consensus_bench.experiments.study.spec import identity_of
 from consensus_bench.reproduce.experiment import SHIPPED
+from consensus_bench.scenario.election_setup import prepare, scenario_text
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.scenario import Scenario

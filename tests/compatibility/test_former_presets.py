@@ -13,10 +13,10 @@ from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.checking.harness.replay import rerun
 from consensus_bench.checking.harness.trace import read_trace, write_trace
 from consensus_bench.contract.registry import display_name, find_protocol, make_options, split_entry
-from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.throughput.plan import Search
 from consensus_bench.folder.saved_settings import differences
+from consensus_bench.scenario.election_setup import prepare as prepare_elections
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.option_defaults import default_values

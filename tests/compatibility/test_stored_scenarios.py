@@ -11,10 +11,10 @@ from released import RELEASES, SNAPSHOTS, files, unpack
 
 from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.reproduce.cases import prepare_case
 from consensus_bench.reproduce.experiment import read_experiment
+from consensus_bench.scenario.election_setup import prepare as prepare_elections
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.profile_tables import parse_profile

@@ -21,6 +21,7 @@ import msgspec
 from consensus_bench.contract import Cluster, Command, Message, Options, Replica, ns
 from consensus_bench.contract.context import BROADCAST, BROADCAST_UNSYNCED, SEND, SEND_UNSYNCED
 from consensus_bench.contract.steps import Deliver, Input, Request, Start, step, write
+from consensus_bench.scenario.election_setup import Trial
 from consensus_bench.scenario.elections import Range
 from consensus_bench.simulation.disk import Disk
 from consensus_bench.simulation.events import NORMAL, Alarm
@@ -38,39 +39,6 @@ LIMIT: Final = 1000
 MIN_LIMIT_NS: Final = 60_000_000_000
 
 Contents = Mapping[Hashable, Any]
-
-
-class Trial(msgspec.Struct, frozen=True, kw_only=True):
-    """The settings that all trials share. Ranges are in ms and sampled uniformly.
-
-    ``one_way`` is the range of one-way message delays; if it is None, they come from the matrix ``delay_ns``.
-    ``survivors`` is the number of running servers. ``vote_write`` and ``candidate_write`` are the disk write latencies
-    of a voter and a candidate.
-    """
-
-    protocol: str
-    survivors: int
-    delay_ns: tuple[tuple[int, ...], ...]
-    one_way: Range | None
-    staggered: bool
-    vote_write: Range
-    candidate_write: Range
-    options: dict[str, Any]
-    timer_resolution_ms: float = 0.0
-
-    def world(self, seed: int) -> ElectionWorld:
-        """Build the simulation for ``seed``."""
-        size = len(self.delay_ns)
-        settings = Settings(
-            protocol=self.protocol,
-            geography=Geography(tuple(map(str, range(size))), self.delay_ns, tuple(range(size)), ()),
-            workload=Workload(),
-            profile=msgspec.structs.replace(find_profile("zero"), timer_resolution_ms=self.timer_resolution_ms),
-            seed=seed,
-            options=self.options,
-            crashable=True,
-        )
-        return ElectionWorld(settings, self)
 
 
 # Initial disk contents.
@@ -239,3 +207,18 @@ def _uniform(bounds: Range, rng: Random) -> Callable[[], int]:
     draw = rng.random
     spread = high - low
     return lambda: low + round(draw() * spread)
+
+
+def election_world(trial: Trial, seed: int) -> ElectionWorld:
+    """Build the simulation for ``seed``."""
+    size = len(trial.delay_ns)
+    settings = Settings(
+        protocol=trial.protocol,
+        geography=Geography(tuple(map(str, range(size))), trial.delay_ns, tuple(range(size)), ()),
+        workload=Workload(),
+        profile=msgspec.structs.replace(find_profile("zero"), timer_resolution_ms=trial.timer_resolution_ms),
+        seed=seed,
+        options=trial.options,
+        crashable=True,
+    )
+    return ElectionWorld(settings, trial)

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from consensus_bench.contract.registry import user_digest
 from consensus_bench.experiments.comparison import study_rows as comparison
 from consensus_bench.experiments.elections import run as elections
-from consensus_bench.experiments.elections.resolve import Prepared
 from consensus_bench.experiments.failover import study_rows as failover
 from consensus_bench.experiments.failover.run import trial_command
 from consensus_bench.experiments.failover.trial import timed_trials
@@ -32,6 +31,7 @@ from consensus_bench.lab.provenance import package_hash, process_source_digest
 from consensus_bench.lab.user_protocols import values_digest
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run, digest
+from consensus_bench.scenario.election_setup import Prepared
 from consensus_bench.scenario.elections import Elections, command_line
 from consensus_bench.scenario.input_names import Input
 from consensus_bench.scenario.resolve import Setup

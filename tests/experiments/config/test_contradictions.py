@@ -7,10 +7,10 @@ import pytest
 
 import consensus_bench
 from consensus_bench.api import planning
-from consensus_bench.experiments.elections.resolve import prepare as prepare_elections
 from consensus_bench.inputs.latency.loading import load_topology, topology_names
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.scenario.contradictions import warn_of_contradictions
+from consensus_bench.scenario.election_setup import prepare as prepare_elections
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.resolve import prepare

@@ -9,8 +9,8 @@ from pytest import approx
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.elections import backoff
 from consensus_bench.experiments.elections.backoff import Backoff
-from consensus_bench.experiments.elections.resolve import prepare, scenario_text
 from consensus_bench.folder.elections import Decision, needing_more
+from consensus_bench.scenario.election_setup import prepare, scenario_text
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.ignored import ignored_fields
 

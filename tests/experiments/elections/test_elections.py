@@ -14,11 +14,11 @@ import pytest
 import consensus_bench
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.experiments.elections.resolve import Prepared, prepare
 from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.experiments.elections.trial import initial_disks
 from consensus_bench.folder.elections import summary
 from consensus_bench.measure.metrics.intervals import quantile
+from consensus_bench.scenario.election_setup import Prepared, prepare
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.simulation.randomness import plain_stream
 

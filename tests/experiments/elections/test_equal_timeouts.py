@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from consensus_bench.experiments.elections.resolve import prepare
 from consensus_bench.experiments.elections.run import elect_ns
+from consensus_bench.scenario.election_setup import prepare
 from consensus_bench.scenario.elections import Elections
 
 ROUND_TRIP_MS = 70.0

@@ -7,11 +7,11 @@ from collections import Counter
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.elections.resolve import prepare, scenario_text
 from consensus_bench.experiments.elections.run import elect_ns
 from consensus_bench.reproduce.cases import prepare_case
 from consensus_bench.reproduce.experiment import find_experiment, read_experiment
 from consensus_bench.reproduce.measures import simulate
+from consensus_bench.scenario.election_setup import prepare, scenario_text
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.profile_tables import parse_profile, profile_flags, resolved
 

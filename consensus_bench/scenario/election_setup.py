@@ -9,7 +9,6 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import accepted_options, option_value
 from consensus_bench.contract.registry import find_protocol, make_options, refuse_hosted
-from consensus_bench.experiments.elections.trial import Trial
 from consensus_bench.files.shell import quoted
 from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.inputs.notices import Doubt, table_doubts, warn_once
@@ -34,6 +33,25 @@ BASIC: Final = {"pre_vote": False, "check_quorum": False}
 _PRESETS: Final = ("raft-etcd", "raft-hashicorp")
 _NEED_OLD_LEADER: Final = ("polled_timeouts", "sticky_leader")
 """These options act on a server that follows a leader. A trial starts the servers from their disks, without one."""
+
+
+class Trial(msgspec.Struct, frozen=True, kw_only=True):
+    """The settings that all trials share. Ranges are in ms and sampled uniformly.
+
+    ``one_way`` is the range of one-way message delays; if it is None, they come from the matrix ``delay_ns``.
+    ``survivors`` is the number of running servers. ``vote_write`` and ``candidate_write`` are the disk write latencies
+    of a voter and a candidate.
+    """
+
+    protocol: str
+    survivors: int
+    delay_ns: tuple[tuple[int, ...], ...]
+    one_way: Range | None
+    staggered: bool
+    vote_write: Range
+    candidate_write: Range
+    options: dict[str, Any]
+    timer_resolution_ms: float = 0.0
 
 
 class Prepared(msgspec.Struct, frozen=True):
