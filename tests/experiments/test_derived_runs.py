@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 from consensus_bench.experiments.comparison.workloads import alternatives
-from consensus_bench.experiments.elections import resolve as elections
 from consensus_bench.experiments.variants import with_sweeps
+from consensus_bench.scenario import election_setup
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import main_settings, plan
@@ -104,6 +104,6 @@ def test_the_scorecards_other_workloads_keep_the_scenario(clients, count):
     ],
 )
 def test_elections_name_the_options_that_they_omit(protocol, options, missing, caplog):
-    warning = "".join(elections.prepare(Elections(protocol=protocol, options=options)).warnings)
+    warning = "".join(election_setup.prepare(Elections(protocol=protocol, options=options)).warnings)
     assert [name for name in ("sticky_leader", "polled_timeouts", "pre_vote") if name in warning] == missing
     assert ("consensus-bench failover" in caplog.text) == bool(missing)

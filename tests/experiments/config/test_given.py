@@ -11,11 +11,10 @@ from consensus_bench.checking.soak import campaign
 from consensus_bench.cli import compare, failover, throughput
 from consensus_bench.cli.options import given_flags
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.elections import resolve as elections
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.lab.manifest import single_run_scenario
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
-from consensus_bench.scenario import choices, run_lengths
+from consensus_bench.scenario import choices, election_setup, run_lengths
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
@@ -146,9 +145,11 @@ def test_a_saved_study_keeps_the_choices_of_each_combination(later_release, tmp_
 
 def test_saved_elections_start_with_what_was_given(tmp_path):
     settings = read_scenario(None).settings(Elections, {"replicas": 7})
-    (file := tmp_path / "saved.toml").write_text(elections.scenario_text(elections.prepare(settings), settings.given))
+    (file := tmp_path / "saved.toml").write_text(
+        election_setup.scenario_text(election_setup.prepare(settings), settings.given)
+    )
     assert [*tomllib.loads(file.read_text())] == ["version", "kind", "servers", "resolved"]
-    assert elections.prepare(read_scenario(file).settings(Elections, {})) == elections.prepare(settings)
+    assert election_setup.prepare(read_scenario(file).settings(Elections, {})) == election_setup.prepare(settings)
 
 
 @pytest.mark.parametrize("new", ["duration = 30.0", "duration = 16.0\nchecksum = 1"])
