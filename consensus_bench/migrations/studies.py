@@ -26,7 +26,7 @@ class RunNames(NamedTuple):
     """Those of the options below that the release did not have."""
 
     def election_options(self, options: Mapping[str, Any]) -> dict[str, Any]:
-        """Return a protocol's complete ``options`` as elections hashed them: only those of the release, in its order."""
+        """Return a protocol's ``options`` as elections hashed them: only those of the release, in its order."""
         order = _PAXOS_OPTIONS if "epochs" in options else _RAFT_OPTIONS
         found = {name: options[name] for name in order.split() if name in options and name not in self.later_options}
         return found | {"lease_ms": found["lease_ms"] or 1000.0} if "lease_ms" in found else found

@@ -15,7 +15,7 @@ from consensus_bench.experiments.throughput.sweep import sweep_run
 from consensus_bench.experiments.throughput.tables import all_up_to_date, capacity_range
 from consensus_bench.measure.windows import FullestWindows, LinkWindow
 from consensus_bench.scenario.resolve import prepare
-from consensus_bench.scenario.throughput import from_file, make_throughput
+from consensus_bench.scenario.throughput import Throughput, make_throughput
 
 
 def planned(options=None, profile=None, **changes):
@@ -202,8 +202,8 @@ def test_a_high_level_of_the_sweep_is_shortened_but_outlasts_its_operations(vari
 
 def test_a_comparisons_file_loses_its_load_and_its_timing():
     given = {"duration": 9, "seeds": 2, "workload": {"rate": 50, "size": 9}}
-    assert from_file(given) == {"seeds": 2, "workload": {"rate": 0, "size": 9}}
-    assert from_file(given | {"kind": "throughput"}) == given | {"kind": "throughput"}
+    assert Throughput.from_file(given) == {"seeds": 2, "workload": {"rate": 0, "size": 9}}
+    assert Throughput.from_file(given | {"kind": "throughput"}) == given | {"kind": "throughput"}
 
 
 @pytest.mark.parametrize(("offered", "served"), [(1050, 1000), (1000, 1070)], ids=["overloaded", "draining"])
