@@ -125,8 +125,8 @@ def _reads(scratch: Path) -> Iterator[Cell]:
 
 
 def _sensitivity(scratch: Path) -> Iterator[Cell]:
-    """Its first setting is the default comparison, but for its closed loop."""
-    sensitivity.records("Default", load(RESULTS / "reference")).to_csv(scratch / "sensitivity.csv")
+    run = load(checked(consensus_bench.compare(clients=10, out=scratch / "default")))
+    sensitivity.records("Default", run).to_csv(scratch / "sensitivity.csv")
     noise = dict.fromkeys(("mean_ms", "hot_key_mean_ms", "best_reads_mean_ms", "best_sites_mean_ms"), _MEAN_NOISE)
     noise |= dict.fromkeys(("max_throughput_kops", "with_batching_kops"), _NOISE)
     return _rewritten("sensitivity/sensitivity.csv", scratch, ["setting", "protocol"], noise)
