@@ -87,6 +87,14 @@ def test_an_unconfirmed_lead_in_a_decisive_measure_silences_only_the_rivals_lead
     assert (found.kind, found.duels["b", "a"].kind) == (kind, "loss" if kind == "win" else kind)
 
 
+@pytest.mark.parametrize(("spread", "kinds"), [(0.2, ("uncertain", "uncertain")), (0.01, ("win", "loss"))])
+def test_only_a_confirmed_lead_in_a_decisive_measure_excuses_a_deficit(spread, kinds):
+    in_time = Measure(key="share", name="share", number=str, better="higher", is_decisive=True)
+    cells = {"a": (near(50), near(900), near(1, spread)), "b": (near(100), near(200), near(0.9, spread))}
+    found = verdict([Row(condition="", label="", measures=(MEAN, P99, in_time), cells=cells)])
+    assert (found.duels["a", "b"].kind, found.duels["b", "a"].kind) == kinds
+
+
 def test_seeds_confirm_a_lead_although_the_ranges_overlap():
     quick = Estimate(100, 50, 150, {1: 80, 2: 100, 3: 120})
     slow = Estimate(110, 60, 160, {1: 90, 2: 111, 3: 129})
