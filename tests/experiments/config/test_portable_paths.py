@@ -8,8 +8,7 @@ import pytest
 
 from consensus_bench.api.keywords import plain
 from consensus_bench.api.uncompiled import spec_to_check
-from consensus_bench.contract import registry
-from consensus_bench.files import reading
+from consensus_bench.contract import registry, text
 from consensus_bench.inputs.manual import manual_root, with_installed_examples
 from consensus_bench.scenario.input_names import with_forward_slashes
 from consensus_bench.scenario.scenario import Scenario
@@ -19,7 +18,7 @@ PINGS = PureWindowsPath("C:/my data/pings.csv")
 
 @pytest.fixture
 def _windows(monkeypatch, tmp_path):
-    monkeypatch.setattr(reading, "sys", SimpleNamespace(platform="win32"))
+    monkeypatch.setattr(text, "sys", SimpleNamespace(platform="win32"))
     monkeypatch.chdir(tmp_path)
 
 
