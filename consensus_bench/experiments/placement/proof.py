@@ -67,8 +67,19 @@ def _simulated(lab: Lab, plan: Plan, demand: Demand, tuned: Deployment | None) -
 
 
 def _validated(lab: Lab, plan: Plan, demand: Demand, deployment: Deployment) -> Validation:
+    """A system's advised deployment gets all trials of ``_with_failures``, so that both give the same downtimes."""
     conditions = plan.conditions_of(deployment)
-    return validate(lab, plan.topology, demand, deployment, conditions, plan.timeout_factor, plan.client_timeout_ms)
+    has_failures = plan.own_settings is not None and deployment == plan.rows[0]
+    return validate(
+        lab,
+        plan.topology,
+        demand,
+        deployment,
+        conditions,
+        plan.timeout_factor,
+        plan.client_timeout_ms,
+        only_median=not has_failures,
+    )
 
 
 def _with_named_protocols(lab: Lab, plan: Plan, request: PlanRequest) -> Plan:

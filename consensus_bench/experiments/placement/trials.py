@@ -24,7 +24,7 @@ from consensus_bench.topology import Topology
 
 TRIALS: Final = MIN_RUNS
 ELECTION_TRIALS: Final = 40
-"""The first trials of a loss, and of one that includes the leader, which also counts who wins the elections."""
+"""The first trials of a loss, and of one that includes the leader if more than the median is shown."""
 _PRECISION: Final = Precision(DEFAULT_PRECISION, DEFAULT_TRIALS, growth=3)
 _PER_TIMEOUT: Final = 32
 _LEAST_PER_SITE: Final = 6
@@ -39,7 +39,7 @@ class Loss(NamedTuple):
     """The crash of the replicas at the sites ``lost``.
 
     ``timeouts`` apply unless the ``conditions`` set them. Losses with another ``stream`` have other seeds, so that
-    their elections are independent.
+    their elections are independent. ``only_median`` says that neither their tail nor their winners are shown.
     """
 
     demand: Demand
@@ -48,6 +48,11 @@ class Loss(NamedTuple):
     lost: Sequence[str]
     timeouts: Timeouts = DEFAULTS
     stream: int = 0
+    only_median: bool = False
+
+    @property
+    def includes_leader(self) -> bool:
+        return self.deployment.leader in self.lost
 
 
 def simulate_losses(lab: Lab, topology: Topology, losses: Sequence[Loss], client_timeout_ms: float) -> list[Finished]:
@@ -57,12 +62,17 @@ def simulate_losses(lab: Lab, topology: Topology, losses: Sequence[Loss], client
     def planned(count: int) -> list[Run]:
         found = []
         for number, (loss, setup) in enumerate(zip(losses, setups, strict=True)):
-            first = ELECTION_TRIALS if loss.deployment.leader in loss.lost else TRIALS
+            first = ELECTION_TRIALS if loss.includes_leader else TRIALS
+            if loss.only_median:
+                first = min(first, TRIALS)
             seeds = [1 + loss.stream * _PRECISION.most + each for each in range(max(first, count))]
             found += [_aimed(trial, loss, str(number)) for trial in probed_trials(setup, seeds)]
         return found
 
-    finished = plan_trials(lab, planned, _PRECISION)()
+    precision = _PRECISION
+    if any(loss.includes_leader and loss.only_median for loss in losses):  # it starts with fewer, but may get as many
+        precision = precision._replace(growth=precision.growth * max(1, ELECTION_TRIALS / TRIALS))
+    finished = plan_trials(lab, planned, precision)()
     if lab.has_gaps:
         raise Unfinished
     return [[pair for pair in finished if pair[0].fault == str(number)] for number in range(len(losses))]
@@ -82,7 +92,8 @@ def _setup(topology: Topology, loss: Loss, client_timeout_ms: float) -> Setup:
     timeouts = loss.conditions.timeouts or loss.timeouts
     timeout_s = timeouts.election_timeout_ms[0] / 1000
     warmup_s = max(timeout_s, 1.0)
-    retries_s = len(deployment.replicas) * client_timeout_ms / 1000
+    retries = len(loss.lost) + 1  # a request may time out during the election, and then at each lost replica
+    retries_s = retries * client_timeout_ms / 1000
     changes = {
         "warmup": warmup_s,
         "at": 2 * warmup_s,
