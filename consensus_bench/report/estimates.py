@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from consensus_bench.measure.metrics.intervals import interval
+from consensus_bench.measure.metrics.intervals import Interval, interval, student_interval
 from consensus_bench.report.model import Estimate
 from consensus_bench.report.noisy_tails import is_wide, percentile_interval, seeds_disagree
 
@@ -22,7 +22,12 @@ def exact(value: float) -> Estimate:
 
 
 def of_seeds(
-    by_seed: Mapping[int, float], pooled: float | None = None, *, is_steady: bool, is_tail: bool = False
+    by_seed: Mapping[int, float],
+    pooled: float | None = None,
+    *,
+    is_steady: bool,
+    is_tail: bool = False,
+    bounds: Callable[[Sequence[float]], Interval] = interval,
 ) -> Estimate:
     """Estimate a statistic that each seed has. The value is the ``pooled`` one of all seeds, or else their mean.
 
@@ -33,13 +38,18 @@ def of_seeds(
     if not values:
         return NOT_MEASURED if pooled is None else Estimate(pooled)
 
-    mean, low, high = interval(values)
+    mean, low, high = bounds(values)
     if math.isinf(mean):
         low = min(values)
     elif len(values) == 1 and is_steady and not is_tail:
         low, high = (1 - _ONE_SEED_ERROR) * mean, (1 + _ONE_SEED_ERROR) * mean
     value = mean if pooled is None else pooled
     return Estimate(value, min(low, value), max(high, value), by_seed, is_tail and seeds_disagree(values))
+
+
+def mean_of_trials(by_seed: Mapping[int, float], pooled: float | None = None) -> Estimate:
+    """Like ``of_seeds``, with Student's interval for any number of trials, as in the paired test that ranks them."""
+    return of_seeds(by_seed, pooled, is_steady=False, bounds=student_interval)
 
 
 def of_trials(by_seed: Mapping[int, float], share: float, spread: float = 0.0) -> Estimate:

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from consensus_bench.inputs.tabular.writing import open_csv
 from consensus_bench.report.document.winners import verdicts_as_data
-from consensus_bench.report.estimates import of_seeds, of_trials
+from consensus_bench.report.estimates import mean_of_trials, of_seeds, of_trials
 from consensus_bench.report.tidy import tidy_frame, write_tidy
 
 
@@ -67,3 +67,9 @@ def test_one_seed_bounds_only_a_steady_mean(is_steady, is_tail, ends):
 def test_few_trials_can_all_miss_the_median_by_half_the_spread_of_the_timeouts(count, ends):
     found = of_trials(dict.fromkeys(range(count), 2000), 0.5, spread=1000)
     assert (found.value, found.low, found.high) == (2000, *ends)
+
+
+def test_the_mean_of_many_trials_has_students_interval():
+    found = mean_of_trials({seed: 9.0 if seed % 2 else 11.0 for seed in range(100)})
+    half = 1.9842 / math.sqrt(99)  # the table's value for 99 degrees of freedom
+    assert (found.value, found.low, found.high) == pytest.approx((10, 10 - half, 10 + half), abs=1e-4)
