@@ -135,7 +135,7 @@ def read_given(
         check_version(file.get("version"))
         table = table_at(file, RESOLVED)
         file.pop(RESOLVED, None)
-        name = table.get("name", re.sub(r"[^A-Za-z0-9._-]+", "-", path.stem))
+        named = _name_of(table, path)
         applies = bool(table) and _applies(table, file, lambda text: note(f"{path}: {text}"))
 
         kind = kind_of(file)
@@ -144,13 +144,20 @@ def read_given(
             resolved, _ = _migrated(table | {key: file[key] for key in _SHARED if key in file}, kind, manifest)
         else:
             values, resolved = split_saved(values, file)
-        values = _located({"name": name, **values}, path, manifest)
-        resolved = resolved and _located({"name": name, **resolved}, path, manifest)
+        values = _located(named | values, path, manifest)
+        resolved = resolved and _located(named | resolved, path, manifest)
     except ConfigError as error:
         raise ConfigError(f"scenario {path}: {error}") from error
     for text in notes:
         note(f"{path} {text}")
     return Given(values, resolved)
+
+
+def _name_of(table: Mapping[str, Any], path: Path) -> dict[str, Any]:
+    """A saved scenario keeps the name of its run, or its lack of one. Any other is named after its file."""
+    if not table:
+        return {"name": re.sub(r"[^A-Za-z0-9._-]+", "-", path.stem)}
+    return {"name": table["name"]} if "name" in table else {}
 
 
 def _applies(table: dict[str, Any], rest: Mapping[str, Any], note: Callable[[str], None]) -> bool:

@@ -143,6 +143,14 @@ def test_a_saved_study_keeps_the_choices_of_each_combination(later_release, tmp_
     assert {run.scenario.workload.rate for run in study_of(file, conflict=0).runs.values()} == {7}
 
 
+@pytest.mark.parametrize(("named", "name"), [({}, "study"), ({"name": "sizes"}, "sizes")])
+def test_a_saved_study_keeps_its_name(named, name, tmp_path):
+    options = read_scenario(None).settings(StudyOptions, {"protocols": "raft", "vary": {"size": "16"}, **named})
+    (file := tmp_path / "scenario.toml").write_text(prepare_study(options.data).saved_text())
+    again = read_scenario(file).settings(StudyOptions, {})
+    assert prepare_study(again.data, resolved=again.resolved).name == name
+
+
 def test_saved_elections_start_with_what_was_given(tmp_path):
     settings = read_scenario(None).settings(Elections, {"replicas": 7})
     (file := tmp_path / "saved.toml").write_text(
