@@ -1,6 +1,6 @@
 """An analytical stand-in for the simulator, with round numbers and known limits."""
 
-from math import inf
+from math import ceil, inf
 from pathlib import Path
 from typing import NamedTuple
 
@@ -63,6 +63,8 @@ class Model(NamedTuple):
 
         numbers = probe(rate, served, cpu, p99_ms=4 * LATENCY_MS / max(1 - cpu, 0.01)).numbers
         numbers = replace(numbers, lags=[Lag(0), Lag(0), Lag(0, rate > self.lag_ops)])
+        if numbers.execute.p99_ms >= settings.client_timeout_ms:
+            numbers = replace(numbers, retried=ceil(numbers.commits / 100))
         if run.lead_in:  # the fault has taken the first site, and its leadership
             numbers = replace(numbers, service=Service((1, 2), (0,), 700), elections=[(0, 0), (1, 1)])
         return Outcome([], numbers)
