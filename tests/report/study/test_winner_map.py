@@ -283,7 +283,7 @@ TRADES = {"mean_ms": 150, "p99_ms": 500}
         ),
         (
             [{"mean_ms": 300, "p99_ms": 600}, TRADES | {"in_time_share": 0.5}],
-            "Raft wins in both combinations. With x of 1, the win is by the availability.",
+            "Raft wins in both combinations. With x of 1, the win is by the share of time served within 1 s.",
         ),
     ],
 )
