@@ -86,7 +86,12 @@ def study(tmp_path):
         ({"mean_ms": 200, "p99_ms": 500}, 1, Claim("uncertain"), True),
         ({"in_time_share": [1.0, 1.0, 0.5]}, 3, Claim("uncertain"), True),
         ({"mean_ms": math.inf, "p99_ms": math.inf}, 3, Claim("win", ("raft",)), True),
-        ({"mean_ms": 150, "p99_ms": 200, "in_time_share": 0.9}, 3, Claim("win", ("raft",), "availability"), True),
+        (
+            {"mean_ms": 150, "p99_ms": 200, "in_time_share": 0.9},
+            3,
+            Claim("win", ("raft",), "share of responses within 1 s"),
+            True,
+        ),
         ({"mean_ms": 150, "p99_ms": 200, "count": 333}, 3, Claim("win", ("epaxos",)), True),
         ({"mean_ms": 150, "p99_ms": 400, "count": 333}, 3, TRADE_OFF, True),
     ],
