@@ -224,14 +224,14 @@ def exceptions(topic: Topic) -> Iterator[tuple[Row, Verdict]]:
 def _changed(topic: Topic) -> list[tuple[Row, Verdict]]:
     """Select the ``exceptions`` whose verdict a headline states, those with other winners first.
 
-    If there are such, an abridged one leaves the rest to its table, and it needs no values for a tie.
+    If there are such, a brief one leaves the rest to its table, and it needs no values for a tie.
     """
     changed = [
-        (row, own) for row, own in exceptions(topic) if not row.is_quoted or (topic.is_abridged and own.kind == "tie")
+        (row, own) for row, own in exceptions(topic) if not row.is_quoted or (topic.is_brief and own.kind == "tie")
     ]
     won = [each for each in changed if each[1].winners]
     others = [each for each in changed if not each[1].winners]
-    return won if won and topic.is_abridged else won + others
+    return won if won and topic.is_brief else won + others
 
 
 def _by_row(topic: Topic) -> list[str]:

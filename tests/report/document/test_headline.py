@@ -89,8 +89,8 @@ def test_only_the_rows_with_another_verdict_are_named():
 def test_an_abridged_headline_names_only_the_rows_with_other_winners_if_there_are_any():
     own, load = row(a=(100, 200), b=(150, 300)), row("load", a=(100, 400), b=(150, 300))
     conflicts = row("conflicts", a=(200, 400), b=(150, 300))
-    assert headline(topic(own, load, conflicts, is_abridged=True)).details == ("With conflicts, b wins.",)
-    assert headline(topic(own, load, is_abridged=True)).details == ("With load, there is a trade-off.",)
+    assert headline(topic(own, load, conflicts, is_brief=True)).details == ("With conflicts, b wins.",)
+    assert headline(topic(own, load, is_brief=True)).details == ("With load, there is a trade-off.",)
 
 
 @pytest.mark.parametrize(("trip", "disk", "cause"), [(90, 10, "the trip"), (10, 90, None)])
