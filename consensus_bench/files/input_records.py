@@ -14,6 +14,7 @@ from typing import Any, Final, Self
 import msgspec
 
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.contract.text import forward_slashes
 
 INDEX: Final = "tables/inputs.json"
 _SEPARATOR: Final = "/././"
@@ -78,7 +79,7 @@ def relative(path: str | Path, start: str | Path = ".") -> str:
 def relative_name(name: str) -> str:
     """Return a setting that names the same file as ``name``, but not by an absolute path."""
     if not Path(name).is_absolute():
-        return name
+        return forward_slashes(name)
     if given_name(name) != name:
         return at_place(place_of(name), given_name(name))
     path = relative(name)
