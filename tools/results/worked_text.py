@@ -18,7 +18,7 @@ _SHOWN: Final = {
     "etcd-crash": ("downtime (median",),
     "two-data-centres": ("Place the replicas", "in the configuration", "Writes stop", "no witnesses"),
     "split-votes": ("downtime (median",),
-    "stale-replica": ("downtime (median",),
+    "stale-replica": ("median / worst",),
     "leaderless": ("LATENCY", "THROUGHPUT"),
 }
 """A phrase of each paragraph of the output that the page shows."""
@@ -26,7 +26,7 @@ _ROWS: Final = {
     "etcd-maximum": ("Maximum, ops/s", "sites", "Virginia"),
     "etcd-crash": ("downtime (median", "surviving sites", "longest wait", "latency before"),
     "split-votes": ("downtime (median", "surviving sites", "  trials with 2+", "latency before"),
-    "stale-replica": ("downtime (median", "surviving sites"),
+    "stale-replica": ("downtime", "median / worst", "surviving sites"),
 }
 """If the page shows only some rows of a table: how its heading and those rows begin."""
 
