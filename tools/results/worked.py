@@ -74,8 +74,9 @@ def _means(row: Mapping[str, Any]) -> str:
 
 def _first_rate_behind(statistic: str) -> float:
     """Return the lowest measured rate at which EPaxos is slower than Raft."""
-    ms = stored_table("hot_key").pivot(index="rate", columns="protocol", values=statistic)
-    is_behind = ms["epaxos"] > ms["raft"]
+    rows = stored_table("hot_key")
+    ms = rows[rows["measure"] == statistic].pivot(index="rate", columns="protocol")
+    is_behind = ms["low", "epaxos"] > ms["high", "raft"]  # beyond the noise of the seeds
     require(is_behind.is_monotonic_increasing and is_behind.nunique() == 2, f"the curves of {statistic} cross once")
     return float(ms.index[is_behind][0])
 
