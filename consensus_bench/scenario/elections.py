@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from consensus_bench.contract import ConfigError
 from consensus_bench.scenario import shared_settings as shared
 from consensus_bench.scenario.conditions import ZONES, has_zones
-from consensus_bench.scenario.fields import Config, Setting
+from consensus_bench.scenario.fields import Completed, Setting
 from consensus_bench.scenario.flag_values import names, range_ms, settings_of
 from consensus_bench.scenario.given import Given
 from consensus_bench.scenario.option_defaults import of_classes, recorded_options
@@ -32,7 +32,7 @@ def _parse_count(name: str, text: str) -> int:
         raise ConfigError(f"{name} {text}: expected a number of elections") from None
 
 
-class Elections(Config, frozen=True, kw_only=True):
+class Elections(Completed, frozen=True, kw_only=True):
     """The settings of an election experiment. Times are in ms, and (low, high) ranges are sampled uniformly.
 
     Delays come either from ``one_way`` or from a ``topology`` with one server at each of ``sites``.

@@ -328,6 +328,20 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         return quoted("consensus-bench", command or self.command, *single, *others, *lists)
 
 
+class Completed(Config, frozen=True, kw_only=True):
+    """Settings that keep what the user stated, in a field ``given``."""
+
+    def __eq__(self, other: object) -> bool:
+        """Compare the settings, regardless of who chose them."""
+        settings = (name for name in self.__struct_fields__ if name != "given")
+        return type(other) is type(self) and all(getattr(self, name) == getattr(other, name) for name in settings)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = None  # type: ignore[assignment]  # the options are dictionaries
+
+
 @cache
 def _declared(config: type[Config]) -> dict[str, Setting]:
     found: dict[str, Setting] = {}

@@ -26,7 +26,7 @@ from consensus_bench.inputs.workloads.sources import (
 )
 from consensus_bench.scenario import conditions, flag_values
 from consensus_bench.scenario import shared_settings as shared
-from consensus_bench.scenario.fields import Config, Setting, as_text, table_at
+from consensus_bench.scenario.fields import Completed, Setting, as_text, table_at
 from consensus_bench.scenario.given import Given, expand_shorthands, in_current_format, require_tables
 from consensus_bench.scenario.option_defaults import recorded_options
 from consensus_bench.scenario.profile_tables import parse_profile, resolved
@@ -85,7 +85,7 @@ def _show_seeds(seeds: tuple[int, ...]) -> str:
     return str(len(seeds)) if seeds == tuple(range(1, len(seeds) + 1)) else as_text(seeds)
 
 
-class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings of a comparison, under the names that saved files use. docs/scenarios.md describes each one.
 
     Durations are simulated seconds unless the name ends in ``_ms``. Empty ``sites`` select the topology's default
@@ -340,16 +340,6 @@ class Scenario(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def default_client_timeout_ms(self) -> float:
         """The client timeout unless one is given. Without faults, it is so long that only an overload meets it."""
         return shared.FAILOVER_TIMEOUT_MS if self.is_disturbed else type(self)().client_timeout_ms
-
-    def __eq__(self, other: object) -> bool:
-        """Compare the settings, regardless of who chose them."""
-        settings = (name for name in self.__struct_fields__ if name != "given")
-        return type(other) is type(self) and all(getattr(self, name) == getattr(other, name) for name in settings)
-
-    def __ne__(self, other: object) -> bool:
-        return not self == other
-
-    __hash__ = None  # type: ignore[assignment]  # the options are dictionaries
 
     def identity(self) -> dict[str, Any]:
         """Return the settings that determine the results, as data that TOML can represent."""
