@@ -15,11 +15,11 @@ from blank_figures import skip_rendering
 from nbclient import NotebookClient
 
 import consensus_bench
-from consensus_bench import write_report
 from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.lab.user_protocols import definition_of, spec_of
+from consensus_bench.report import load as load_comparison
 
 EXAMPLE = Path(__file__).parents[2] / "docs" / "examples" / "fixed_primary.py"
 OLDER = Path(__file__).parents[1] / "report" / "older"
@@ -128,4 +128,4 @@ def test_every_kind_of_run_loads_and_displays_its_summary(tmp_path: Path, monkey
         assert shown in run._repr_html_().lower() and shown in repr(run).lower()
     assert len(consensus_bench.load(tmp_path / "soak").runs) == 1
     with pytest.raises(ConfigError, match="`consensus-bench soak`"):
-        write_report(tmp_path / "soak")
+        load_comparison(tmp_path / "soak")
