@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from consensus_bench.measure.metrics.availability import SITE_METRICS
+from consensus_bench.measure.metrics.definition import is_open_gap
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
 from consensus_bench.report.common.places import Places
@@ -18,7 +19,7 @@ from consensus_bench.report.compare.runs import latency_runs, scorecard_column
 from consensus_bench.report.estimates import NOT_MEASURED, exact
 from consensus_bench.report.formatting import percent
 from consensus_bench.report.load import ComparisonFolder
-from consensus_bench.report.model import ALL_SITES, Measure, Row, Topic
+from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 from consensus_bench.report.topics.availability import AVAILABILITY
 from consensus_bench.report.topics.latency import MEDIAN, MIN_SAMPLES, OWN, percentile_row, workload_label
 
@@ -117,7 +118,13 @@ def staleness_topics(run: ComparisonFolder) -> list[Topic]:
 def _stored_row(run: ComparisonFolder, label: str, measures: Sequence[Measure], site: str = ALL_SITES) -> Row:
     """Return the columns of ``summary.csv`` that are the keys of ``measures``."""
     runs = latency_runs(run)
-    cells = {name: tuple(exact(runs.value(name, each.key, site)) for each in measures) for name in runs.protocols}
+
+    def stored(name: str, key: str) -> Estimate:
+        values = {column: runs.value(name, column, site) for column in (key, "unanswered")}
+        found = exact(values[key])
+        return replace(found, high=math.inf, is_least=True) if is_open_gap(values, key) else found
+
+    cells = {name: tuple(stored(name, each.key) for each in measures) for name in runs.protocols}
     return Row(condition=OWN, label=label, measures=tuple(measures), cells=cells, site=site)
 
 
