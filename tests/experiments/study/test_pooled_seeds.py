@@ -127,7 +127,8 @@ def test_shards_that_are_merged_by_copying(folder, tmp_path):
 
 @pytest.mark.slow
 def test_more_seeds_are_pooled_anew_and_the_same_ones_are_not(folder, tmp_path, monkeypatch):
-    assert not read_pooled(executed(tmp_path, seeds=2)).equals(read_pooled(folder))
+    """One seed and one shard are at most five of the six runs, however the runs are dealt."""
+    assert not read_pooled(executed(tmp_path, seeds=1)).equals(read_pooled(folder))
     assert read_pooled(executed(tmp_path, (1, 2))) is None
     assert pd.read_parquet(executed(tmp_path, (2, 2)) / POOLED_FILE).equals(read_pooled(folder))
 
