@@ -22,12 +22,13 @@ from consensus_bench.folder.comparison import (
 )
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.folder.saved_settings import setups_in
-from consensus_bench.folder.study import read_results
+from consensus_bench.folder.study import read_pooled, read_results
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.limits import metrics_of
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
 from consensus_bench.measure.metrics.definition import RATE, TIME_UNTIL, Metric, samples_needed
 from consensus_bench.measure.metrics.weighted import WEIGHTED_COLUMNS, mean_by_share
+from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by
@@ -45,6 +46,8 @@ OF_KIND: Final[dict[str, dict[str, Metric]]] = {
 METRICS: Final = {name: each for table in (*OF_KIND.values(), BY_PROTOCOL.metrics) for name, each in table.items()}
 
 _WEIGHTED: Final = (*SCORECARD_LATENCIES, *variants(SCORECARD_LATENCIES))
+_POOLED: Final = -1
+"""Stands for the seed of a row that pools all seeds."""
 _BY_SHARE: Final = "sites weighted by share"
 _BY_OPERATION: Final = "over all operations"
 _DOWNTIMES_BY_KIND: Final = {
@@ -66,6 +69,8 @@ class Compared(NamedTuple):
     """In a comparison, the same for each client site, which is the last level of the index."""
     definitions: dict[str, str]
     """How each latency weights the sites."""
+    pooled: Frame
+    """Like ``table`` without the seed: the latencies, availability and counts that a report gives for all seeds."""
 
 
 def read_compared(folder: Path) -> Compared:
@@ -81,7 +86,9 @@ def read_compared(folder: Path) -> Compared:
     definitions: dict[str, str] = {}
     if "metric" in frame:
         kind = "compare"
-        frame = frame[(frame["metric"] == "execute") & (frame["seed"].astype(str) != "ALL")]
+        pooled = read_pooled(folder) if command == "study" else None
+        frame = frame if pooled is None else pd.concat([frame, pooled.assign(seed=_POOLED)], ignore_index=True)
+        frame = _with_numbered_seeds(frame[frame["metric"] == "execute"])
     elif "max_throughput_ops" in frame:
         kind = "throughput"
     elif "fault" in frame:
@@ -94,10 +101,13 @@ def read_compared(folder: Path) -> Compared:
     by_site = None
     reported = list[Series]()
     if kind == "compare":
-        by_site = frame[frame["site"] != "ALL"].set_index([*keys, "seed", "site"])[list(metrics)]
+        is_single = frame["site"].ne("ALL") & frame["seed"].ne(_POOLED)
+        by_site = frame[is_single].set_index([*keys, "seed", "site"])[list(metrics)]
         definitions |= _percentile_definitions(frame)
         shares = _recorded(folder).shares
         reported += _weighted(frame, [*keys, "seed"], shares or {}, has_percentiles=command == "study")
+        if "in_time_share" in frame:
+            frame = frame.assign(in_time_share=availability_by_share(frame, _recorded(folder), keys))
         frame = frame[frame["site"] == "ALL"]
     table = frame.groupby([*keys, "seed"], sort=False, observed=True).agg(worst)
     if (folder / "scorecard.csv").exists():
@@ -105,7 +115,13 @@ def read_compared(folder: Path) -> Compared:
         reported += _scorecard(run)
         definitions |= _scorecard_definitions(run)
     table = pd.concat([*reported, table], axis=1)
-    return Compared(kind, table.loc[:, ~table.columns.duplicated()], by_site, definitions)
+    table = table.loc[:, ~table.columns.duplicated()]
+    is_pooled = table.index.get_level_values("seed") == _POOLED
+    return Compared(kind, table[~is_pooled], by_site, definitions, table[is_pooled].droplevel("seed"))
+
+
+def _with_numbered_seeds(rows: Frame) -> Frame:
+    return rows.assign(seed=rows["seed"].astype(str).replace("ALL", str(_POOLED)).astype(int))
 
 
 def release_of(folder: Path) -> str:
@@ -229,10 +245,11 @@ _READERS: Final[dict[str, Callable[[Path], Frame]]] = {
 
 
 def _samples(run: ComparisonFolder) -> dict[str, Frame]:
-    """Return the rows of ``scorecard_samples.csv`` for single seeds, by metric."""
+    """Return the rows of ``scorecard_samples.csv`` by metric, for those metrics that single seeds have."""
     if not len(run.scorecard_samples):
         return {}
-    return dict(sorted(split_by(run.scorecard_samples.query("seed != 'ALL'"), "metric").items()))
+    by_metric = split_by(_with_numbered_seeds(run.scorecard_samples), "metric")
+    return {name: rows for name, rows in sorted(by_metric.items()) if rows["seed"].ne(_POOLED).any()}
 
 
 def _scorecard(run: ComparisonFolder) -> Iterator[Series]:
@@ -242,7 +259,7 @@ def _scorecard(run: ComparisonFolder) -> Iterator[Series]:
         return rows[column].groupby([rows["protocol"], rows["seed"].astype(int)], sort=False).max().rename(name)
 
     samples = _samples(run)
-    pooled = run.summary.query("site == 'ALL' and seed != 'ALL'")
+    pooled = _with_numbered_seeds(run.summary.query("site == 'ALL'"))
     yield from (by_seed(rows, "value", name) for name, rows in samples.items())
     for name in (name for name in _WEIGHTED if name not in samples):
         kind, plain = split_kind(name)

@@ -69,11 +69,38 @@ def test_a_diff_that_compares_nothing_is_inconclusive(tmp_path: Path) -> None:
     assert (status, data["ok"], data["changes"], len(data["warnings"])) == (3, False, [], 1)
 
 
+def with_tails(folder: Path, by_seed: list[float], pooled: float) -> Path:
+    """Write a run in which every p99 of a seed is that of ``by_seed``."""
+    run_folder.write(folder, ("raft",), seeds=3)
+    table = pd.read_csv(folder / "summary.csv", dtype={"seed": str})
+    table["p99_ms"] = table["seed"].map(dict(zip(("1", "2", "3", "ALL"), (*by_seed, pooled), strict=True)))
+    table.to_csv(folder / "summary.csv", index=False)
+    return folder
+
+
+@pytest.mark.parametrize(
+    ("by_seed", "pooled", "is_worse"),
+    [
+        ([150, 160, 450], 420, True),
+        slow_if(True, [80, 90, 380], 420, False),
+        slow_if(True, [150, 160, 450], 300, False),
+    ],
+)
+def test_the_percentile_is_that_of_all_operations_and_the_seeds_confirm_only_their_direction(
+    tmp_path: Path, by_seed: list[float], pooled: float, is_worse: bool
+) -> None:
+    before = with_tails(tmp_path / "before", [100, 110, 400], 350)
+    changes = consensus_bench.diff(before, with_tails(tmp_path / "after", by_seed, pooled)).changes
+    [tail] = (each for each in changes if each.measure == "p99_ms")
+    assert (tail.before, tail.after, tail.ratio.mean) == (350, pooled, pooled / 350)
+    assert tail.significant == tail.is_worse(0.01) == is_worse
+
+
 def scaled(tmp_path: Path, measure: str, factors: list[float]) -> str:
     """Write a run in which Raft's ``measure`` is multiplied by one factor per seed, and return its folder."""
     folder = run_folder.write(tmp_path / "after", seeds=4)
     table = pd.read_csv(folder / "summary.csv", dtype={"seed": str})
-    for seed, factor in enumerate(factors, 1):
+    for seed, factor in (*enumerate(factors, 1), ("ALL", np.mean(factors))):
         table.loc[(table["protocol"] == "raft") & (table["seed"] == str(seed)), measure] *= factor
     table.to_csv(folder / "summary.csv", index=False)
     return str(folder)
