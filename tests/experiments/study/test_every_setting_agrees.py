@@ -191,8 +191,6 @@ def tolerance(name, seeds, usual):
 def assert_same_scores(cell, command, seeds):
     ours, theirs = (each.reset_index().set_index("protocol") for each in (cell, command.scores))
     shared = ours.select_dtypes(float).columns.intersection(theirs.columns)
-    if seeds > 1 and command.manifests[0].kind == "compare":  # its worst run is in ``results.csv`` of both
-        shared = shared.difference(["leader_changes"])
     for key, expected in theirs[shared].stack().dropna().items():
         if key != ("epaxos", "leader_changes"):  # NaN in a study, and 0 in a comparison
             assert ours.at[key] == pytest.approx(expected, rel=tolerance(key[1], seeds, 1e-4), abs=1e-5), key
