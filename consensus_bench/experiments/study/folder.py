@@ -30,6 +30,7 @@ from consensus_bench.folder.manifest_file import (
 )
 from consensus_bench.folder.other_releases import other_release
 from consensus_bench.folder.study import (
+    PLAN_FILE,
     POOLED_FILE,
     RESULTS,
     RUN_FILES,
@@ -102,7 +103,9 @@ class StudyFolder:
                 (folder / name).mkdir(exist_ok=True)
             if not self._is_whole and any(run.values for run in study.runs.values()):
                 self._shard_mark.touch()
-            if {run.key for run in study.shard(*self._shard)} - stored_keys(folder):
+            has_grown = (read_manifest(folder) or {}).get("planned_runs", len(study.runs)) != len(study.runs)
+            if has_grown or {run.key for run in study.shard(*self._shard)} - stored_keys(folder):
+                _drop_outdated(folder, has_grown=has_grown)
                 self._write_manifest(Executed(study))
             with writing(folder) as stage:
                 study.inputs.write(study.identity(), stage, folder)
@@ -155,9 +158,14 @@ def with_stored_seeds(study: Study, folder: Path) -> Study:
     return study
 
 
+def _stored_identity(study: Study) -> dict[str, Any]:
+    """Return the scenario as a manifest has it, with lists for tuples."""
+    return msgspec.json.decode(msgspec.json.encode(study.identity()), type=dict[str, Any])
+
+
 def _drop_unrepeatable_runs(study: Study, folder: Path) -> None:
     """Delete an earlier call's runs of this study if no source describes its code, which may thus have changed."""
-    identity = msgspec.json.decode(msgspec.json.encode(study.identity()))  # tuples become lists, as in a manifest
+    identity = _stored_identity(study)
     earlier = (read_manifest(folder) or {}).get("scenario", {})
     is_unrepeatable = held_in((earlier, identity)) or any(patches_of(study.data.get("protocols", Scenario().protocols)))
     if is_unrepeatable and not different(earlier, identity):
@@ -165,9 +173,22 @@ def _drop_unrepeatable_runs(study: Study, folder: Path) -> None:
             file.unlink()
 
 
+def _drop_outdated(folder: Path, *, has_grown: bool) -> None:
+    """Delete what was made from fewer runs, because this call may end before it replaces that.
+
+    Unless the study has grown, its tables stay: other shards may have written them.
+    """
+    if has_grown:
+        for file in (*folder.glob(f"{RESULTS}/*.parquet"), folder / PLAN_FILE):
+            file.unlink(missing_ok=True)  # another shard may have removed it already
+    derived = [file for pattern in (*STUDY_FILES, POOLED_FILE) for file in folder.glob(pattern)]
+    with writing(folder, obsolete=[file.relative_to(folder).as_posix() for file in derived]):
+        pass
+
+
 def _earlier_folder(study: Study) -> Path | None:
     """Find the newest folder under ``results/runs`` that holds this study, finished or not, and can be written."""
-    identity = msgspec.json.decode(msgspec.json.encode(study.identity()))  # tuples become lists, as in a manifest
+    identity = _stored_identity(study)
     for folder in named_folders(study.name):
         found = read_manifest(folder) or {}
         same = found.get("kind") == KIND and found["scenario"] == identity

@@ -10,14 +10,16 @@ from pytest import approx
 import consensus_bench
 from consensus_bench.experiments.comparison.study_rows import WITH_FAULTS
 from consensus_bench.experiments.study import store
+from consensus_bench.experiments.study.folder import StudyFolder
 from consensus_bench.experiments.study.run import measurements, run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.latency_tables import SUMMARY, summary_table
 from consensus_bench.folder.pooled_runs import POOLED_COLUMNS
-from consensus_bench.folder.study import MEASUREMENTS, POOLED_FILE, read_pooled, read_results
+from consensus_bench.folder.study import MEASUREMENTS, POOLED_FILE, read_pooled, read_results, stored_keys
 from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.limits import Limit, verdicts
 from consensus_bench.measure.metrics.histograms import WIDTH
+from consensus_bench.report.common.pages.write import write_estimates
 from consensus_bench.report.study.curves import Curves, PlotSpec
 from consensus_bench.report.study.folder import StudyReport
 from consensus_bench.report.study.seeds import Seeds
@@ -142,3 +144,40 @@ def test_a_folder_without_pooled_rows_averages_and_says_so(folder, tmp_path):
     runs = study.results.query("protocol == 'raft' and site == 'ALL' and metric == 'execute'")
     assert study.scores.at[(16, "raft"), "execute_p99_ms"] == approx(runs["p99_ms"].mean())
     assert sum("means over" in note for note in study.notes) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_an_interrupted_larger_study_keeps_no_numbers_of_the_smaller(folder, tmp_path, is_killed, monkeypatch):
+    shutil.copytree(folder, tmp_path, dirs_exist_ok=True)
+    write_estimates(StudyReport(tmp_path))
+    (tmp_path / "notes.csv").write_text("mine")
+
+    def interrupt(*_):
+        if len(stored_keys(tmp_path)) > 6:
+            raise KeyboardInterrupt
+
+    if is_killed:
+        monkeypatch.setattr(StudyFolder, "finish", lambda *_: None)
+    with pytest.raises(KeyboardInterrupt):
+        run_study(planned(seeds=6), str(tmp_path), jobs=1, progress=interrupt)
+
+    assert [file.name for file in tmp_path.glob("*.csv")] == ["notes.csv"]
+    assert read_pooled(tmp_path) is None
+    assert 6 < read_results(tmp_path).groupby(["protocol", "seed"]).ngroups == len(stored_keys(tmp_path)) < 12
+
+
+@pytest.mark.slow
+def test_diff_shows_the_percentile_of_all_operations(folder, tmp_path, p99_ms):
+    def tail(after):
+        changes = consensus_bench.diff(folder, after).changes
+        return next(each for each in changes if (each.where["protocol"], each.measure) == ("raft", "execute_p99_ms"))
+
+    noisier = {"jitter": "lognormal:0.8"}
+    found = tail(executed(tmp_path / "noisier", **noisier))
+    expected = p99_ms["raft", "ALL"], of_compare(**noisier).at[("raft", "ALL", "execute"), "p99_ms"]
+    assert (found.before, found.after) == approx(expected, rel=WIDTH)
+    assert (found.ratio.mean, found.is_paired_mean) == (approx(found.after / found.before), False)
+
+    with_fewer_seeds = tail(executed(tmp_path / "fewer", seeds=2))
+    assert (with_fewer_seeds.ratio.mean, with_fewer_seeds.is_paired_mean) == (1, True)
