@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.migrations.nested import setting_tables
@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 STORED: Final = "stored_"
 """The prefix of a column that keeps the numbers which a conversion replaced. It is no measure."""
 _AT_OTHER_SITES: Final = {"downtime_ms": "other_sites_ms", "longest_wait_ms": "other_sites_wait_ms"}
+_SUMMARY_KEYS: Final = ["protocol", "seed", "site", "metric"]
+_TRIAL_KEYS: Final = ["protocol", "seed", "fault", "site"]
 _OF_A_GAP: Final = ("unavailable_ms", "usual_ms", "after_ms", "ongoing")
 _WEIGHTED: Final = re.compile(r"(read_|write_)?sites_(mean|p\d+)_ms")
 _LINK_FAULTS: Final = (
@@ -31,19 +33,49 @@ def migrate_faults(rows: DataFrame, manifest: Mapping[str, Any]) -> DataFrame:
     return rows.replace({"kind": {"lossy-link": "dropping-link"}})
 
 
+def migrate_summary(
+    stored: DataFrame, columns: Sequence[str], shares: Mapping[str, float], of_operations: Callable[[], DataFrame]
+) -> DataFrame:
+    """Give a comparison's ``summary.csv`` today's ``columns``. ``of_operations`` computes the table anew, if it can."""
+    if not len(stored.columns):  # there is no such file
+        return stored
+    missing = [name for name in columns if name not in stored]
+    stored = stored.reindex(columns=[*columns, *(name for name in stored if name not in columns)])
+    rows = _with_weighted_latencies(_completed(stored, missing, of_operations()) if missing else stored, shares)
+    if not len(stored):
+        return rows
+    return _with_stored_values(rows, rows[_SUMMARY_KEYS].merge(stored, how="left", on=_SUMMARY_KEYS))
+
+
+def _completed(stored: DataFrame, missing: list[str], computed: DataFrame) -> DataFrame:
+    """Fill in the ``missing`` columns of a summary. One without availability did not censor its latencies either."""
+    if not len(computed):
+        return stored
+    if "in_time_share" in missing:
+        return computed
+
+    computed = stored[_SUMMARY_KEYS].merge(computed, how="left", on=_SUMMARY_KEYS)
+    rows = stored.assign(**{name: computed[name] for name in missing})
+    if "sites_p95_ms" in missing:  # such a table weights each seed by its number of operations
+        weighted = [name for name in computed.columns if _WEIGHTED.fullmatch(name)]
+        is_pooled = rows["seed"].eq("ALL")
+        rows.loc[is_pooled, weighted] = computed.loc[is_pooled, weighted]
+    return rows
+
+
 def migrate_latencies(rows: DataFrame, shares: Mapping[str, float] | None = None) -> DataFrame:
     """Make the plain latency columns, such as ``mean_ms``, the reported ones. Today's tables stay as they are."""
-    return with_stored_values(with_weighted_latencies(rows, shares or {}), rows)
+    return _with_stored_values(_with_weighted_latencies(rows, shares or {}), rows)
 
 
-def with_stored_values(converted: DataFrame, stored: DataFrame) -> DataFrame:
+def _with_stored_values(converted: DataFrame, stored: DataFrame) -> DataFrame:
     """Add each ``stored`` column of which the conversion replaced a number, as ``stored_mean_ms``, for example."""
     numbers = stored.select_dtypes("number")
     replaced = [name for name in numbers if numbers[name].ne(converted[name])[numbers[name].notna()].any()]
     return converted.assign(**{f"{STORED}{name}": stored[name] for name in replaced})
 
 
-def with_weighted_latencies(rows: DataFrame, shares: Mapping[str, float]) -> DataFrame:
+def _with_weighted_latencies(rows: DataFrame, shares: Mapping[str, float]) -> DataFrame:
     """Weight the sites and seeds in the plain latency columns.
 
     Up to 0.17.0, they counted each operation once, and only the ``sites_`` columns weighted the sites and seeds. Where
@@ -101,6 +133,20 @@ def migrate_trials(rows: DataFrame) -> DataFrame:
         return times.mask(ongoing.eq(True) | never_responded, math.inf).mask(gap.isna())
 
     return rows.assign(downtime_ms=downtimes(""), write_downtime_ms=downtimes("write_"))
+
+
+def migrate_failover(rows: DataFrame, of_surviving_sites: Callable[[], DataFrame]) -> DataFrame:
+    """Add the times at the surviving sites to a ``failover.csv`` that does not say which site lost its replica.
+
+    ``of_surviving_sites`` returns the trials of the sites that kept theirs. The longest times of a trial are its own.
+    """
+    if not len(rows) or rows["lost_replica"].count() or not len(kept := of_surviving_sites()):
+        return rows
+    import pandas as pd
+
+    sites = kept[[*_TRIAL_KEYS, *_AT_OTHER_SITES]].rename(columns=_AT_OTHER_SITES)
+    whole = sites.assign(site="ALL").groupby(_TRIAL_KEYS, as_index=False).max()
+    return rows.fillna(rows[_TRIAL_KEYS].merge(pd.concat([sites, whole]), how="left"))
 
 
 def migrate_timeline(rows: DataFrame, faults: Sequence[str]) -> DataFrame:
