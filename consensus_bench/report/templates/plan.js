@@ -265,9 +265,10 @@ function show() {
   const [worst, longest] = now.worst;
   document.querySelector("#summary").textContent = Number.isFinite(now.mean)
     ? `Mean latency: ${ms(now.mean)} ms. Slowest site: ${placeOf(worst)}, ${ms(longest)} ms. ${state.replicas.length} replicas, ` +
+      (up.length < state.replicas.length ? `${state.replicas.length - up.length} down, ` : "") +
       (now.leader === null ? "no leader." : `leader in ${placeOf(now.leader)}.`)
     : votersUp >= majority(voters) ? "No replica that is up can lead: the cluster is unavailable."
-      : `${votersUp} of ${voters} voters are up: the cluster has no majority and is unavailable.`;
+      : `${votersUp} of ${voters} voters ${votersUp === 1 ? "is" : "are"} up: the cluster has no majority and is unavailable.`;
   const usesLearners = data.demand.learners_forward || data.demand.read_by === "local";
   drawMap(now.leader, withRole(up, usesLearners ? SERVING : VOTING));
 

@@ -192,6 +192,14 @@ def test_a_click_on_each_dot_selects_its_own_region(tab, page, width):
         click_sites(tab, site)
 
 
+def test_the_summary_counts_the_replicas_that_are_down(tab, page):
+    open_with_world(tab, page, 1280)
+    assert "down" not in tab.text("#summary")
+    tab.click("#act [value=down]")
+    click_sites(tab, "us-east-2")
+    assert "1 down" in tab.text("#summary")
+
+
 def test_the_chosen_leader_outlasts_a_look_at_epaxos(tab, page):
     open_with_world(tab, page, 1280)
     tab.click("#act [value=leader]")
