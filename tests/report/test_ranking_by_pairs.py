@@ -121,9 +121,12 @@ def test_two_seeds_decide_by_the_interval_of_their_difference(ours, theirs, kind
     assert duel([row(a=(ours, 200), b=(theirs, 200))], "a", "b").kind == kind
 
 
-@pytest.mark.parametrize(("one", "other", "share"), [(75, 100, 0.25), (100, 75, 0.25), (0, 3, 1), (0, 0, 0), (7, 7, 0)])
-def test_a_gap_is_a_share_of_the_larger_value(one, other, share):
-    assert gap(one, other) == share
+@pytest.mark.parametrize(
+    ("one", "other", "share"),
+    [(75, 100, 0.25), (0, 3, 1), (0, 0, 0), (7, 7, 0), (-3, 0, 1), (-100, -75, 0.25), (-1, 4, 1.25), (2, math.inf, 1)],
+)
+def test_a_gap_is_a_share_of_the_value_that_is_larger_in_magnitude(one, other, share):
+    assert gap(one, other) == gap(other, one) == gap(-one, -other) == share
 
 
 def test_a_win_lists_its_leads_with_their_margins():

@@ -21,7 +21,7 @@ from consensus_bench.report.formatting import percent
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 from consensus_bench.report.topics.availability import AVAILABILITY
-from consensus_bench.report.topics.latency import MEDIAN, MIN_SAMPLES, OWN, percentile_row, workload_label
+from consensus_bench.report.topics.latency import MEDIAN, MIN_SAMPLES, OWN, own_names, percentile_row
 
 _COUNT: Final = Measure(key="count", name="", number=rounded)
 _SHARE: Final = Measure(key="fast_share", name="", number=percent)
@@ -130,7 +130,7 @@ def _stored_row(run: ComparisonFolder, label: str, measures: Sequence[Measure], 
 
 def _kinds(run: ComparisonFolder) -> dict[str, str]:
     """Name the conditions of the whole workload, and of its reads and writes."""
-    return {OWN: workload_label(run.recorded)} | {kind: f"only the {kind}s" for kind in latency_runs(run).kinds}
+    return {OWN: own_names(run.recorded)[0]} | {kind: f"only the {kind}s" for kind in latency_runs(run).kinds}
 
 
 def _by_city(run: ComparisonFolder, rows: Iterable[Row]) -> Iterator[Row]:

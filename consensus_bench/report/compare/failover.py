@@ -68,6 +68,7 @@ from consensus_bench.report.topics.outage_times import (
     COUNT,
     MAIN,
     PRAISE,
+    SECOND_ELECTION,
     doubted,
     explained,
     has_any,
@@ -118,9 +119,12 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
 
 
 def _with_minor_details(row: Row) -> Row:
-    """The first detail explains the median. The headline may quote further ones."""
-    details = enumerate(each for each in row.details if isinstance(each, Row))
-    return replace(row, details=tuple(replace(each, is_minor=at > 0 and not each.is_quoted) for at, each in details))
+    """The first detail explains the median, and a second election the tail. The headline may quote further ones."""
+    details = []
+    for at, each in enumerate(each for each in row.details if isinstance(each, Row)):
+        is_needed = at == 0 or each.is_quoted or each.measures[0].key.startswith(SECOND_ELECTION)
+        details.append(replace(each, is_minor=not is_needed))
+    return replace(row, details=tuple(details))
 
 
 def _time(run: ComparisonFolder) -> str:
@@ -188,7 +192,7 @@ def _is_shown(run: ComparisonFolder, column: str, row: Row) -> bool:
 def _notes(run: ComparisonFolder, topic: Topic) -> Iterator[str]:
     manifest = run.recorded
     medians = medians_of(topic.rows[0])
-    yield from family_notes(manifest)
+    yield from family_notes(manifest, medians)
     yield from write_notes(timed_by_writes(run), manifest)
     yield from setting_notes(manifest, medians)
     if shows_crashed_site(run) and manifest.crash:

@@ -10,10 +10,17 @@ from msgspec.structs import replace
 
 from consensus_bench.contract.text import joined
 from consensus_bench.report.document.blocks import Headline
-from consensus_bench.report.document.table import cell, is_ranked, unsaid_doubts, with_unit
+from consensus_bench.report.document.table import (
+    cell,
+    doubt_clauses,
+    doubt_sentences,
+    is_ranked,
+    unsaid_doubts,
+    with_unit,
+)
 from consensus_bench.report.formatting import display_name, display_names
 from consensus_bench.report.model import Measure, Row, Topic
-from consensus_bench.report.ranking import Verdict, favoured, verdict
+from consensus_bench.report.ranking import Verdict, favoured, gap, verdict
 
 _SPOKEN: Final = {0.0: "zero", math.inf: "unbounded"}
 """How a sentence names the values for which a table has a word."""
@@ -81,14 +88,27 @@ def headline(topic: Topic) -> Headline:
         return Headline(topic.metric, first, tuple(rest))
 
     found = verdict(rows)
+    barred = _barred(rows, found)
     if not any(map(is_ranked, rows)):
         first, *rest = _unranked(rows)
     elif found.winners:
         first, *rest = _win(topic, found)
     else:
-        first, *rest = _without_winner(topic, found)
+        first, *rest = _without_winner(topic, found, barred)
+    said = unsaid_doubts(topic, barred)
+    doubts = {why: names for why, names in unsaid_doubts(topic, rows).items() if names != said.get(why)}
     changes = _outcomes(topic, _changed(topic), ("wins", "win"))
-    return Headline(topic.metric, first, (*rest, *unsaid_doubts(topic), *_quoted(topic), *changes))
+    return Headline(topic.metric, first, (*rest, *doubt_sentences(doubts, topic.protocols), *_quoted(topic), *changes))
+
+
+def _barred(rows: Sequence[Row], found: Verdict) -> list[Row]:
+    """Select the deciding rows of which the headline says why they are not ranked."""
+    if found.winners or found.kind == "trade-off" or not any(map(is_ranked, rows)):
+        return []
+    unranked = [row for row in rows if is_ranked(row) and verdict([row]).kind == "not ranked"]
+    if _has_order(found):
+        return unranked if len(unranked) < len(_firsts(rows)) else []
+    return [*rows] if found.kind == "not ranked" else unranked
 
 
 def _win(topic: Topic, found: Verdict) -> Iterator[str]:
@@ -109,7 +129,8 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
         quoted = _with_common_condition("", [main, *quoted])[1][1:]
         claim = _wins(found, topic.praise) if main == ranked[0] else _wins(found)
         ours = f"{'its' if len(found.winners) == 1 else 'their'} {main.noun} is {_span(main, found.winners)}"
-        yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}{_cause(main, found.winners)}."
+        why = _cause(main, found.winners) or _reason_of_losers(main.row, found.winners, losers)
+        yield f"{claim}: {main.under_condition(ours)}, against {_of_losers(main, losers)}{why}."
     yield from (_sentence(_quote(each)) for each in quoted)
 
 
@@ -145,21 +166,48 @@ def _cause(quantity: _Quantity, ahead: Sequence[str]) -> str:
     return f", mainly due to {causes.pop()}" if len(causes) == 1 and all(causes) else ""
 
 
-def _without_winner(topic: Topic, found: Verdict) -> Iterator[str]:
+def _shared_reason(row: Row, protocols: Sequence[str]) -> str:
+    """Return the reason that all of ``protocols`` have, or ""."""
+    reasons = {row.reasons.get(name, ("", "")) for name in protocols}
+    return reasons.pop()[len(protocols) > 1] if len(reasons) == 1 else ""
+
+
+def _reason_of_losers(row: Row, winners: Sequence[str], losers: Sequence[str]) -> str:
+    """Give the losers' reason, unless a winner has it too."""
+    reason = _shared_reason(row, losers)
+    return f", which {reason}" if reason and not any(_shared_reason(row, [name, *losers]) for name in winners) else ""
+
+
+def _without_winner(topic: Topic, found: Verdict, barred: Sequence[Row]) -> Iterator[str]:
+    """Quote the deciding rows, and give the doubts that have ``barred`` all or some of them from a ranking."""
     rows = topic.deciding_rows
-    ranked = _ranked(rows)
     if found.kind == "trade-off":
-        yield from _trade_off(ranked, found)
+        yield from _trade_off(_ranked(rows), found)
+        yield from _pairs(rows, found)
+        return
+
+    apart = barred if len(barred) < len(_firsts(rows)) else []
+    first, *others = _firsts(row for row in rows if row not in apart)
+    if _has_order(found):
+        yield _sentence(f"no protocol clearly beats all others: {_quote(first)}")
+    elif found.kind == "tie":
+        yield f"A tie: {first.under_condition(f'the {first.noun} is {_span(first, found.front)}')}."
+        if reason := _shared_reason(first.row, found.front):
+            yield f"{'Both' if len(found.front) == 2 else 'All'} {reason}."
     else:
-        first, *others = (_ranked([row])[0] for row in rows if _ranked([row]))
-        has_order = any(each.kind == "win" for each in found.duels.values())
-        if found.kind == "tie" and not has_order:
-            yield f"A tie: {first.under_condition(f'the {first.noun} is {_span(first, found.front)}')}."
-        else:
-            claim = "no protocol clearly beats all others" if has_order else NO_WINNER[found.kind]
-            yield _sentence(f"{claim}: {_quote(first)}")
-        yield from (_sentence(_quote(each)) for each in others)
-    yield from _pairs(_protocols(rows), found)
+        yield _sentence(f"{NO_WINNER[found.kind]}{'' if apart else _because(topic, barred)}: {_quote(first)}")
+    yield from (_sentence(_quote(each)) for each in others)
+    yield from (_sentence(f"the {each.subject} is not ranked{_because(topic, [each.row])}") for each in _firsts(apart))
+    yield from _pairs(rows, found)
+
+
+def _has_order(found: Verdict) -> bool:
+    return any(each.kind == "win" for each in found.duels.values())
+
+
+def _because(topic: Topic, rows: Sequence[Row]) -> str:
+    clauses = doubt_clauses(unsaid_doubts(topic, rows), topic.protocols)
+    return f", because {', and '.join(clauses)}" if clauses else ""
 
 
 def _trade_off(ranked: Sequence[_Quantity], found: Verdict) -> Iterator[str]:
@@ -172,8 +220,9 @@ def _trade_off(ranked: Sequence[_Quantity], found: Verdict) -> Iterator[str]:
     yield from (_sentence(_quote(each) + _cause(each, names)) for each, names in zip(sides, ahead, strict=True))
 
 
-def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:
-    """Say whom the unbeaten protocols beat, and against whom more data may decide."""
+def _pairs(rows: Sequence[Row], found: Verdict) -> Iterator[str]:
+    """Say whom the unbeaten protocols beat, by which of several ``rows``, and against whom more data may decide."""
+    protocols = _protocols(rows)
     winners: dict[tuple[str, ...], list[str]] = {}
     for name in protocols:
         kinds = {rival: found.duels[name, rival].kind for rival in protocols if rival != name}
@@ -182,6 +231,9 @@ def _pairs(protocols: Sequence[str], found: Verdict) -> Iterator[str]:
             winners.setdefault(beaten, []).append(name)
     for beaten, names in winners.items():
         claim = f"{display_names(names)} {'beats' if len(names) == 1 else 'beat'} {display_names(beaten)}"
+        measures = (found.duels[name, rival].leads[0].measure for name in names for rival in beaten)
+        if len(rows) > 1:
+            claim += f" by the {joined(dict.fromkeys(each.noun or each.name for each in measures), 'or')}"
         rivals = (rival for rival in protocols if rival not in names)
         unclear = [rival for rival in rivals if all(found.duels[name, rival].kind == "uncertain" for name in names)]
         yield f"{claim}; against {display_names(unclear)}, {NO_WINNER['uncertain']}." if unclear else f"{claim}."
@@ -284,8 +336,11 @@ def _quote(quantity: _Quantity) -> str:
 
 
 def _of_losers(quantity: _Quantity, losers: Sequence[str]) -> str:
+    """Values that are alike are quoted as a range, because their order means nothing."""
     groups = quantity.groups(losers)
-    if len(losers) > 1 and not 1 < len(groups) < _NAMED_VALUES:
+    values = [quantity.row.cells[name][quantity.position].value for names in groups.values() for name in names]
+    are_alike = all(gap(value, values[0]) <= quantity.measure.alike for value in values) and "unknown" not in groups
+    if len(losers) > 1 and (are_alike or len(groups) >= _NAMED_VALUES):
         return f"{_span(quantity, losers)} for the others"
     return _each(groups)
 
@@ -308,6 +363,11 @@ def _span(quantity: _Quantity, protocols: Sequence[str]) -> str:
 
 def _ranked(rows: Iterable[Row]) -> list[_Quantity]:
     return [_Quantity(row, position) for row in rows for position, each in enumerate(row.measures) if each.better]
+
+
+def _firsts(rows: Iterable[Row]) -> list[_Quantity]:
+    """Return the first ranked measure of each row that has one."""
+    return [each for row in rows for each in _ranked([row])[:1]]
 
 
 def _protocols(rows: Iterable[Row]) -> list[str]:

@@ -75,8 +75,9 @@ def _block(block: Block) -> list[str]:
 
 
 def _column(part: Part) -> list[str]:
-    """A caption is also a paragraph, because it has results."""
-    lines = []
+    """A caption is also a paragraph, because it has results. The title is omitted if a headline begins with it."""
+    titles = {block.metric.capitalize() for block in part.blocks if isinstance(block, Headline)}
+    lines = [] if part.title in titles else [f"### {escaped(part.title)}", ""]
     for block in part.blocks:
         if isinstance(block, Figure):
             lines += [*_image(block.name, part.title), *_paragraphs([block.caption])]

@@ -145,26 +145,28 @@ def doubts(rows: Iterable[Row]) -> dict[str, list[str]]:
     return {doubt: [*names] for doubt, names in found.items()}
 
 
-def doubt_sentences(found: Mapping[str, Sequence[str]], protocols: Collection[str]) -> list[str]:
+def doubt_clauses(found: Mapping[str, Sequence[str]], protocols: Collection[str]) -> list[str]:
     """State each doubt, and whom it concerns unless it concerns all."""
     return [
-        f"{doubt[0].upper()}{doubt[1:]}." if len(names) == len(protocols) else f"Under {display_names(names)}, {doubt}."
+        doubt if len(names) == len(protocols) else f"under {display_names(names)}, {doubt}"
         for doubt, names in found.items()
     ]
 
 
-def unsaid_doubts(topic: Topic) -> list[str]:
-    """State the doubts about the values that decide, unless a note says so. One that names no protocol concerns all."""
+def doubt_sentences(found: Mapping[str, Sequence[str]], protocols: Collection[str]) -> list[str]:
+    """Make each of the ``doubt_clauses`` a sentence."""
+    return [f"{clause[0].upper()}{clause[1:]}." for clause in doubt_clauses(found, protocols)]
+
+
+def unsaid_doubts(topic: Topic, rows: Iterable[Row]) -> dict[str, list[str]]:
+    """Return the ``doubts`` in ``rows`` that no note states. A note that names no protocol concerns all."""
 
     def is_said(doubt: str, names: Sequence[str]) -> bool:
         notes = (note for note in topic.notes if doubt in note.lower())
         named = ({name for name in topic.protocols if display_name(name) in note} for note in notes)
         return any({*names} <= (each or {*topic.protocols}) for each in named)
 
-    found = doubts(topic.deciding_rows)
-    return doubt_sentences(
-        {doubt: names for doubt, names in found.items() if not is_said(doubt, names)}, topic.protocols
-    )
+    return {doubt: names for doubt, names in doubts(rows).items() if not is_said(doubt, names)}
 
 
 def _has_other_doubt(row: Row, protocol: str, said: Mapping[str, Sequence[str]]) -> bool:
@@ -200,7 +202,8 @@ def _names(measures: Iterable[Measure]) -> str:
 
 def heading(topic: Topic) -> str:
     """Name what a table shows, with the measures and the unit of its first row."""
-    measures = topic.rows[0].measures
+    first = topic.rows[0]
+    measures = first.measures[:1] if first.between == " of " else first.measures  # both count the same things
     statistics = ", ".join(filter(None, [_names(measures), _unit(measures)]))
     return f"{topic.heading} ({statistics})" if topic.heading and statistics else topic.heading or statistics
 

@@ -66,9 +66,9 @@ def detail_topics(run: FailoverResults, fault: str) -> dict[str, Topic]:
     shown = {(row.condition, row.label) for row in main.rows}
     tables = {
         "By site": (main.heading, main.by_site),
-        "New leaders": ("last leader", [*new_leader_rows(trials, with_latency=True)]),
+        "New leaders": ("leader at the end", [*new_leader_rows(trials, with_latency=True)]),
         "From detection to recovery": ("time after the fault", [*event_rows(trials)]),
-        "Phases": (main.heading, phase_rows(trials.worst, run.recorded, trials.column)),
+        "Phases": (main.heading, _phase_rows(run, fault) if has_phases(run, fault) else []),
         "Further measures": (
             main.heading,
             [row for row in further_rows(trials) if (row.condition, row.label) not in shown],
@@ -80,6 +80,17 @@ def detail_topics(run: FailoverResults, fault: str) -> dict[str, Topic]:
         for title, (heading, rows) in tables.items()
         if any(row.cells for row in rows)
     }
+
+
+@remembered
+def _phase_rows(run: FailoverResults, fault: str) -> list[Row]:
+    trials = fault_trials(run, fault)
+    return phase_rows(trials.worst, run.recorded, trials.column)
+
+
+def has_phases(run: FailoverResults, fault: str) -> bool:
+    """Whether any downtime can be divided into phases."""
+    return any(row.details for row in _phase_rows(run, fault))
 
 
 def _of(fault: str, rows: Sequence[Row]) -> tuple[Row, ...]:

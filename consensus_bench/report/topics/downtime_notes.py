@@ -43,8 +43,8 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
     stalls_ms = {name: own["key_stall_ms"].max() for name, own in by_protocol(trials.whole, manifest).items()}
     if not trials.sites:
         yield condition("No client survives.")
-    if trials.whole["leader_changes"].gt(0).any() and medians.keys() & {*manifest.leaderless}:
-        yield from family_notes(manifest)
+    if trials.whole["leader_changes"].gt(0).any():
+        yield from family_notes(manifest, medians)
     if with_local_reads(manifest, manifest.protocols) and manifest.workload.reads == 1:
         yield "Local reads need no quorum, and the workload has no writes."
     yield from write_notes(trials.timed_by_writes, manifest)
@@ -71,10 +71,10 @@ def medians_of(row: Row) -> dict[str, float]:
     return {name: cell[0].value for name, cell in row.cells.items()}
 
 
-def family_notes(manifest: Manifest) -> Iterator[str]:
-    """Say how the families differ, if both are compared."""
-    names = [name for name in manifest.protocols if name in manifest.leaderless]
-    if 0 < len(names) < len(manifest.protocols):
+def family_notes(manifest: Manifest, medians_ms: dict[str, float]) -> Iterator[str]:
+    """Say how the families differ, for the leaderless protocols that are down more briefly than any with a leader."""
+    led_ms = min((ms for name, ms in medians_ms.items() if name not in manifest.leaderless), default=0)
+    if names := [name for name, ms in medians_ms.items() if ms < led_ms]:
         verbs = "has no leader, so it needs" if len(names) == 1 else "have no leader, so they need"
         yield f"{display_names(names)} {verbs} no election."
 

@@ -66,7 +66,7 @@ def latency_topic(runs: LatencyRuns) -> Topic:
 
 def latency_row(runs: LatencyRuns, kind: str = "", site: str = ALL_SITES) -> Row:
     """Return the mean and the p99 of the response time, for all operations or for one ``kind``."""
-    label, phrase = (f"only the {kind}s", f"for {kind}s") if kind else _own_names(runs.manifest)
+    label, phrase = (f"only the {kind}s", f"for {kind}s") if kind else own_names(runs.manifest)
     return Row(
         condition=kind or OWN,
         label=label,
@@ -105,7 +105,7 @@ def percentile_row(runs: LatencyRuns, kind: str = "", site: str = ALL_SITES) -> 
     return Row(condition=kind or OWN, label="percentiles", measures=_PERCENTILES, cells=cells, site=site)
 
 
-def workload_label(manifest: Manifest) -> str:
+def _workload_label(manifest: Manifest) -> str:
     """Name the workload by what matters most to its latency, as in "2 % on the hot key"."""
     workload = manifest.workload
     if workload.keys == "conflict" and not workload.reads:
@@ -113,14 +113,14 @@ def workload_label(manifest: Manifest) -> str:
     return {0.0: "writes", 1.0: "reads"}.get(workload.reads) or f"{100 * workload.reads:.3g} % reads"
 
 
-def _own_names(manifest: Manifest) -> tuple[str, str]:
+def own_names(manifest: Manifest) -> tuple[str, str]:
     """Return the label and the phrase of the scenario's own row. A fault matters more than the workload."""
     faults = manifest.scenario.faults
     if len(faults) > 1 or manifest.settings.get("nemesis") is not None:
         return "with the faults", "with the faults"
     if faults:
         return "with the fault", "with the fault"
-    label = workload_label(manifest)
+    label = _workload_label(manifest)
     return label, f"{'for' if label in ('reads', 'writes') else 'with'} {label}"
 
 

@@ -22,7 +22,7 @@ TOO_FEW: Final = Doubt("too few operations were measured", 0.0, math.inf)
 UNANSWERED: Final = Doubt("some operations got no response", high=math.inf)
 OWN_OVERLOAD: Final = Doubt("the closed loop causes an overload", low=0.0)
 PARTLY_GROWING: Final = Doubt("some latencies grow with the run", high=math.inf)
-_TIMED_OUT: Final = "some requests wait for the client timeout"
+_TIMED_OUT: Final = "waits for the client timeout can hide the protocol's own speed"
 
 
 def widened(estimate: Estimate, doubts: Iterable[Doubt]) -> Estimate:

@@ -10,7 +10,6 @@ from consensus_bench.contract.text import joined
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.metrics.backlog import TOLERANCE
 from consensus_bench.measure.metrics.latency import HANDFUL, rounded
-from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import has_steady_rate
 from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Row
@@ -19,6 +18,7 @@ from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import AVAILABILITY, IN_TIME, worst_site_gap_ms
 from consensus_bench.report.topics.latency_doubts import (
     LEAST_OPERATIONS,
+    TOO_SHORT,
     is_partly_growing,
     overloads_itself,
     waits_for_timeout,
@@ -70,16 +70,18 @@ def _without_mean(runs: LatencyRuns) -> Iterator[Note]:
         mean_ms = runs.value(name, "mean_ms")
         if name not in runs.protocols:
             cause = "no run finished and passed its checks"
+        elif name in runs.too_short and not math.isfinite(mean_ms):
+            cause = TOO_SHORT.why
         elif math.isnan(mean_ms):
             cause = "a site has no measured operation"
         elif math.isinf(mean_ms) and name not in explained and worst_site_gap_ms(runs, name) != math.inf:
-            cause = TOO_SHORT if name in runs.too_short else "latency grows with the run length"
+            cause = "latency grows with the run length"
         else:
             continue
         by_cause.setdefault(cause, []).append(name)
 
     for cause, names in by_cause.items():
-        advice = "increase --duration." if cause == TOO_SHORT else ""
+        advice = "increase --duration." if cause == TOO_SHORT.why else ""
         yield Note(f"No mean latency for {display_names(names)}: {cause}.", advice)
 
 

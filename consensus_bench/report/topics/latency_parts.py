@@ -50,7 +50,8 @@ class Causes:
     def parts(self, row: Row, measures: int = 1) -> tuple[Row, ...]:
         """Return the parts of the first ``measures`` of ``row``, for the protocols that have a split of them.
 
-        Their keys end in trip_ms, path_ms, conflicts_ms, fsyncs_ms, execution_ms and, for the rest, other_ms.
+        Their keys end in trip_ms, path_ms, conflicts_ms, fsyncs_ms, execution_ms and, for the rest, other_ms. A small
+        rest is minor.
         """
         measured = self._measured(row, measures)
         if not measured:
@@ -74,6 +75,7 @@ class Causes:
                 measures=tuple(_part_of(whole, part, name) for whole in row.measures[:measures]),
                 cells={protocol: tuple(exact(each[part]) for each in own) for protocol, own in measured.items()},
                 is_part=True,
+                is_minor=part == "other" and all(abs(own[part]) < _LARGE * ms for own, ms in splits),
             )
             for index, (part, name) in enumerate(names.items())
         )
@@ -127,7 +129,8 @@ def with_unsplit(parts: Sequence[Row], row: Row, floors_ms: Mapping[str, float])
         cells={name: (exact(totals[name] - least.get(name, 0)),) for name in unsplit},
     )
     [path] = (each for each in parts if each.measures[0].key == "mean_path_ms")
-    return (*(replace(each, cells={**each.cells, **paths}) if each is path else each for each in parts), rest)
+    joint = (replace(each, cells={**each.cells, **paths}) if each is path else each for each in parts)
+    return tuple(replace(each, is_minor=False) for each in (*joint, rest))
 
 
 def path_name(manifest: Manifest, condition: str = OWN) -> str:

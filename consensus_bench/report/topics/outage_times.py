@@ -13,7 +13,7 @@ from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.election_spread import election_spread_ms
 from consensus_bench.measure.metrics.outcomes import two_outcomes
 from consensus_bench.measure.metrics.tails import TRIALS_FOR_P95, unequal_tails
-from consensus_bench.report.common.outcomes.downtime_phases import PARTS, UNDIVIDED, parts_at
+from consensus_bench.report.common.outcomes.downtime_phases import PARTS, PHASES, UNDIVIDED, parts_at
 from consensus_bench.report.common.outcomes.impact import downtime
 from consensus_bench.report.estimates import NOT_MEASURED, exact, of_trials
 from consensus_bench.report.frames import Frame, Series
@@ -23,6 +23,7 @@ from consensus_bench.report.topics.fault_trials import by_protocol, by_seed
 
 MAIN: Final = "failover"
 """The condition of the sites that decide, and of whole trials."""
+SECOND_ELECTION: Final = "second_election"
 PRAISE: Final = ("fares best", "fare best")
 TIME: Final = Measure(
     key="", name="median", number=downtime, unit="s", words={0: "none", math.inf: "no recovery"},
@@ -36,6 +37,7 @@ PERCENT: Final = Measure(
     unit="%",
 )
 _QUANTILES: Final = {"p50": ("median", 0.5), "p95": ("p95", 0.95), "max": ("worst", 1.0)}
+_ELECTS: Final = ("elects a leader", "elect a leader")
 _RARELY: Final = 0.1
 _USUALLY: Final = 0.75
 """A median is typical if the share of trials with an outage is outside these. Hiding an outage is the worse error."""
@@ -127,10 +129,18 @@ def explained(row: Row, trials: Frame, manifest: Manifest, column: str) -> Row:
         row = doubted(row, name, "only some trials have an outage", low=0, high=mean_ms)
 
     details = [*_parts(trials, manifest)] if column == "downtime_ms" else []
+    reasons = dict.fromkeys(_electing(row, details), _ELECTS)
     details += [has_outage] if at_times else []
     details += filter(has_any, _unusual_trials(trials, manifest, column))
     details += _long_outages(row, trials, manifest, column)
-    return replace(row, details=(*details, *row.details))
+    return replace(row, details=(*details, *row.details), reasons=reasons)
+
+
+def _electing(row: Row, parts: Sequence[Row]) -> list[str]:
+    """Return the protocols that spend most of their median downtime until a new leader is elected."""
+    until_elected = [part.cells for part in parts if part.label in PHASES[:2]]
+    spent_ms = {name: sum(part[name][0].value for part in until_elected if name in part) for name in row.cells}
+    return [name for name, ms in spent_ms.items() if ms > row.cells[name][0].value / 2]
 
 
 def _long_outages(row: Row, trials: Frame, manifest: Manifest, column: str) -> Iterator[Row]:
@@ -173,7 +183,7 @@ def _unusual_trials(trials: Frame, manifest: Manifest, column: str) -> Iterator[
     elected = trials[trials["election_rounds"].notna()]
     if column == "downtime_ms":
         own = trials[trials["protocol"].isin(elected["protocol"])]
-        yield count_row(own, own["election_rounds"] > 1, manifest, "second_election", "trials with 2+ elections")
+        yield count_row(own, own["election_rounds"] > 1, manifest, SECOND_ELECTION, "trials with 2+ elections")
 
     slow_from_ms = {name: slow["low_ms"] for name, (_, slow) in outcomes(trials, manifest, column).items()}
     is_slow = trials[column] >= trials["protocol"].map(slow_from_ms).astype(float)

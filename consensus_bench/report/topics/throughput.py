@@ -17,7 +17,12 @@ from consensus_bench.report.model import Estimate, Measure, Row, Topic
 from consensus_bench.report.ranking import gap, verdict
 from consensus_bench.report.topics.maxima import NEVER_SATURATED, Maximum, configured, maxima
 from consensus_bench.report.topics.pairs import decided_by
-from consensus_bench.report.topics.throughput_limits import limit_details, range_details, second_estimates
+from consensus_bench.report.topics.throughput_limits import (
+    limit_details,
+    limit_reasons,
+    range_details,
+    second_estimates,
+)
 from consensus_bench.report.topics.throughput_notes import (
     FOLLOWERS_BATCH,
     SECOND_ESTIMATE,
@@ -85,7 +90,8 @@ def searched_topic(searches: Frame, manifest: Manifest, *, hot_share: float | No
     row = _row("configured", _own_options(found), SEARCHED, cells)
     if manifest.scenario.slo:
         row = _row("configured", ("within the target", "within the target"), UNDER_TARGET, cells)
-    row = replace(row, details=(*range_details(row), *limit_details(found, manifest, SEARCHED)))
+    details = (*range_details(row), *limit_details(found, manifest, SEARCHED))
+    row = replace(row, details=details, reasons=limit_reasons(found))
     notes = (
         *limit_notes(found, manifest),
         *route_notes(found, manifest),
@@ -113,7 +119,7 @@ def estimated_topic(
     deciding = rows[position]
     found = maxima(with_options(searches)[deciding.condition], manifest.protocols)
     details = (*range_details(deciding), *limit_details(found, manifest, ESTIMATED, is_brief=True))
-    rows[position] = replace(deciding, details=details)
+    rows[position] = replace(deciding, details=details, reasons=limit_reasons(found))
     by_cpu_time = second_estimates(maxima(searches, manifest.protocols), ESTIMATED)
     rows[-1] = replace(rows[-1], details=(*by_cpu_time, *rows[-1].details))
 

@@ -54,15 +54,27 @@ def limit_details(found: _Maxima, manifest: Manifest, rate: Measure, *, is_brief
     is_even = is_brief and not manifest.loads  # chance then picks the busiest of equal replicas
     city = (lambda _: "replica") if is_even else Places(manifest).city
     operation = "operation" if manifest.workload.reads else "write"
+    cpu_time = _cpu_time(found, operation, is_brief=is_brief)
+    where = Facts("where", {name: _place(each, city) for name, each in found.items()}, is_minor=is_brief)
+    limit: list[Row | Facts] = [Facts("limited by", {name: _bottleneck(each) for name, each in found.items()})]
+    if is_brief and all(each.resource == CPU and each.cost.bottleneck_us_per_op for each in found.values()):
+        limit = [replace(cpu_time, label=f"limited by CPU time per {operation}", is_minor=False), where]
+    else:
+        limit += [where, cpu_time]
     details: list[Row | Facts] = [
-        Facts("limited by", {name: _bottleneck(each) for name, each in found.items()}),
-        Facts("where", {name: _place(each, city) for name, each in found.items()}, is_minor=is_brief),
-        *_cpu_times(found, operation, is_brief=is_brief),
+        *limit,
+        _detail(found, "CPU busy, although it limits", _measure("bottleneck_busy_share", "%", 0.01), _busy_share),
         *(row for row in _costs(found, operation) if not (is_brief and row.measures[0].key == "messages_per_op")),
     ]
     if not is_brief:
         details += _other_loads(found, manifest, rate)
     return [own for each in details if (own := _without_blanks(each)).cells]
+
+
+def limit_reasons(found: _Maxima) -> dict[str, tuple[str, str]]:
+    """Name each bottleneck that is a resource of a machine, for ``Row.reasons``."""
+    resources = {name: each.resource for name, each in found.items() if each.resource in (CPU, NETWORK, DISK)}
+    return {name: (f"is limited by the {each}", f"are limited by the {each}") for name, each in resources.items()}
 
 
 def _bottleneck(found: Maximum) -> str:
@@ -77,7 +89,7 @@ def _place(found: Maximum, named: Callable[[str], str]) -> str:
     return named(found.site) if found.site else ""
 
 
-def _cpu_times(found: _Maxima, operation: str, *, is_brief: bool) -> Iterator[Row]:
+def _cpu_time(found: _Maxima, operation: str, *, is_brief: bool) -> Row:
     total = _measure("bottleneck_us_per_op", "µs")
     row = _detail(found, f"CPU time per {operation} there", total, lambda each: each.cost.bottleneck_us_per_op)
     parts: dict[str, tuple[str, Callable[[Maximum], float | None]]] = {
@@ -86,8 +98,7 @@ def _cpu_times(found: _Maxima, operation: str, *, is_brief: bool) -> Iterator[Ro
     }
     rows = (_detail(found, label, replace(total, key=key), value) for key, (label, value) in parts.items())
     split = [replace(own, is_part=True) for each in rows if (own := _without_blanks(each)).cells]
-    yield replace(row, is_minor=True) if is_brief else replace(row, details=tuple(split))
-    yield _detail(found, "CPU busy, although it limits", _measure("bottleneck_busy_share", "%", 0.01), _busy_share)
+    return replace(row, is_minor=True) if is_brief else replace(row, details=tuple(split))
 
 
 def _other_us(found: Maximum) -> float | None:

@@ -78,10 +78,10 @@ def cpu_rows(found: Mapping[str, Maximum]) -> Iterator[Row]:
     busy = {name: each for name, each in found.items() if each.cpu_us > 0 and not each.is_light_load}
     if not all(each.cost.bottleneck_us_per_op for each in busy.values()):  # otherwise the bottleneck's details have it
         cells = {name: (exact(each.busiest_cpu_us),) for name, each in busy.items()}
-        yield Row(condition="configured", label="CPU time, busiest replica", measures=(_BUSIEST_CPU,), cells=cells)
+        yield Row(condition="configured", label="CPU per op, busiest replica", measures=(_BUSIEST_CPU,), cells=cells)
     if busy:
         cells = {name: (exact(each.cpu_us),) for name, each in busy.items()}
-        yield Row(condition="configured", label="CPU time, all replicas", measures=(_ALL_CPUS,), cells=cells)
+        yield Row(condition="configured", label="CPU per op, all replicas", measures=(_ALL_CPUS,), cells=cells)
 
 
 def load_runs(levels: Frame, manifest: Manifest, kind: str = "") -> Topic:

@@ -52,6 +52,8 @@ def test_the_default_output_fits_a_terminal() -> None:
     lines = out.getvalue().splitlines()
     assert len(lines) + len(["Report", "Next"]) <= 38 and max(map(len, lines)) <= 80
     assert sum("no leader" in line for line in lines) == 1
+    reasons = ("due to the trip to the leader", "limited by the CPU", "µs", "which elect a leader", "2+ elections")
+    assert [reason for reason in reasons if reason not in " ".join(out.getvalue().split())] == []
 
 
 @pytest.mark.slow

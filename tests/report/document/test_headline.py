@@ -73,7 +73,41 @@ def test_a_slower_third_protocol_leaves_a_trade_off_as_it_is():
 def test_a_doubt_is_left_to_a_note_that_has_it_for_the_same_protocol(whom, count):
     doubted = topic(row(x1=(STUCK, STUCK), y1=(120, 200)))
     found = headline(replace(doubted, notes=(f"{whom} is slow: the load is not sustained.",)))
-    assert sum("not sustained" in each for each in found.details) == count
+    assert sum("not sustained" in each for each in (found.text, *found.details)) == count
+
+
+def test_a_doubt_that_prevents_a_ranking_is_given_once_as_its_reason():
+    assert said(row(a=(STUCK, STUCK), b=(120, 200))) == (
+        "The protocols are not ranked, because under a, the load is not sustained: "
+        "the mean is 90 ms for a and 120 ms for b."
+    )
+
+
+def test_a_row_that_is_not_ranked_says_why_and_leaves_the_headline_to_the_other():
+    anything = near(100).doubted("clients wait", 0, math.inf)
+    latency = row("the fault", measures=(MEAN,), a=(anything,), b=(anything,), c=(anything,))
+    downtime = row(measures=(DOWNTIME,), a=(1000,), b=(2000,), c=(near(3000, 0.9),))
+    assert said(latency, downtime, deciding=(0, 1)) == (
+        "No protocol clearly beats all others: the downtime is 1.0 s for a, 2.0 s for b and 3.0 s for c. "
+        "The mean with the fault is not ranked, because clients wait. a beats b by the downtime."
+    )
+
+
+@pytest.mark.parametrize(
+    ("means", "electing", "ending"),
+    [
+        ((10, 200, 205), "bc", "against 200 to 205 ms for the others, which elect."),
+        ((10, 200, 300), "bc", "against 200 ms for b and 300 ms for c, which elect."),
+        ((10, 200, 205), "abc", "for the others."),
+        ((10, 200, 205), "b", "for the others."),
+        ((10, 10, 205), "c", "against 205 ms for c, which elects."),
+        ((10, 10, 10), "abc", "the mean is 10 ms. All elect."),
+        ((10, 10, 10), "ab", "the mean is 10 ms."),
+    ],
+)
+def test_a_reason_is_given_if_just_the_losers_have_it_or_all_in_a_tie(means, electing, ending):
+    own = row(measures=(MEAN,), **{name: (ms,) for name, ms in zip("abc", means, strict=True)})
+    assert said(replace(own, reasons=dict.fromkeys(electing, ("elects", "elect")))).endswith(ending)
 
 
 def test_only_the_rows_with_another_verdict_are_named():

@@ -11,6 +11,8 @@ from hypothesis import strategies as st
 
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.outcomes.impact import hits_all_sites_of_some
+from consensus_bench.report.document.table import heading
+from consensus_bench.report.model import Topic
 from consensus_bench.report.notes import notes_among
 from consensus_bench.report.ranking import duel
 from consensus_bench.report.tidy import tidy_frame
@@ -59,6 +61,24 @@ def test_two_outcomes_are_counted_whichever_has_the_median(slow):
 def test_the_parts_add_up_to_the_median(lost_ms, parts):
     [row, *_] = topic_of(crashes("raft", [1800] * 3, **ELECTION, no_quorum_ms=lost_ms)).rows
     assert [each["raft"] for each in details(row).values()] == pytest.approx(parts)
+
+
+@pytest.mark.parametrize(("median_ms", "blames_election"), [(1800, True), (9000, False)])
+def test_the_election_is_the_reason_only_if_it_takes_most_of_the_downtime(median_ms, blames_election):
+    topic = topic_of(crashes("raft", [median_ms] * 5, **ELECTION), crashes("epaxos", [0] * 5))
+    assert verdict_of(topic)["winners"] == ["epaxos"]
+    assert ("which elects a leader" in verdict_of(topic)["text"]) == blames_election
+
+
+@pytest.mark.parametrize(("leaderless_ms", "count"), [(0, 1), (2500, 0)])
+def test_having_no_leader_is_mentioned_only_if_it_shortens_the_downtime(leaderless_ms, count):
+    topic = topic_of(crashes("raft", [1800] * 5, **ELECTION, leader_changes=1), crashes("epaxos", [leaderless_ms] * 5))
+    assert sum("needs no election" in note for note in topic.notes) == count
+
+
+def test_a_heading_names_a_count_once():
+    rows = tuple(new_leader_rows(trials_of(crashes("raft", [1800] * 3, new_leader="a"), manifest={"sites": ["a"]})))
+    assert heading(Topic(metric="failover", heading="last leader", rows=rows)) == "last leader (trials)"
 
 
 def test_a_late_campaign_is_not_blamed_on_the_detection():

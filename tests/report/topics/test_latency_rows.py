@@ -8,9 +8,12 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from known_latencies import CLOSED_LOOP, runs_of
+from msgspec.structs import replace
 
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.migrations.tables import migrate_latencies
+from consensus_bench.report.document.screens import topic_blocks
+from consensus_bench.report.document.terminal import document_text
 from consensus_bench.report.ranking import duel, verdict
 from consensus_bench.report.topics.latency import commit_row, latency_topic
 from consensus_bench.report.topics.latency_notes import latency_notes
@@ -143,6 +146,10 @@ def test_a_run_that_is_too_short_decides_nothing():
     short = (math.inf, math.inf, {"stuck_share": 0.9, "count": 3200})
     runs = runs_of(raft=short, epaxos=(110, 190))
     assert (outcome(runs), advice(runs)) == ("not ranked", "increase --duration.")
+
+    topic = latency_topic(runs)
+    topic = replace(topic, notes=tuple(latency_notes(runs, topic.deciding_rows)))
+    assert " ".join(document_text(topic_blocks(topic)).split()).count("too short") == 1
 
 
 @pytest.mark.parametrize(("share", "expected"), [(0.995, ("epaxos",)), (0.9, ("raft",))])

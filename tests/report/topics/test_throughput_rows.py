@@ -250,8 +250,9 @@ def test_a_cost_is_printed_in_its_unit_and_says_what_is_moved(resource, reads, v
 
 def test_an_estimate_has_only_the_total_cpu_time_and_a_search_its_parts():
     row = search("raft", 1900, "unbatched", bottleneck_us_per_op=500, message_us_per_op=400, messages_per_op=6)
-    brief, full = (topic_of(row).rows[0].details[1] for topic_of in (estimated, searched))
-    assert (texts(brief, "raft"), brief.is_minor, brief.details, "write" in brief.label) == (["500 µs"], True, (), True)
+    [brief], full = estimated(row).rows[0].details, searched(row).rows[0].details[1]
+    assert (texts(brief, "raft"), brief.is_minor, brief.details) == (["500 µs"], False, ())
+    assert brief.label == "limited by CPU time per write"
     assert [(texts(each, "raft"), each.is_part) for each in full.details] == [(["400 µs"], True), (["100 µs"], True)]
     assert values(estimated(row).rows, "raft") == {"max_throughput_ops": 1900, "bottleneck_us_per_op": 500}
 
