@@ -6,12 +6,14 @@ The choices follow from the scenario alone. A command and a study's row with the
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.text import joined
+from consensus_bench.inputs.notices import print_note
 from consensus_bench.measure.metrics.latency import NS_PER_S
 from consensus_bench.measure.rates import leader_capacity
 from consensus_bench.scenario.given import Given, merged
@@ -61,6 +63,18 @@ def _completed(kind: type[_S], given: Given, where: str) -> tuple[_S, Outline]:
     if scenario.limits and scenario.separate_faults and given.values.keys().isdisjoint(("seed", "seeds")):
         for_limits["seeds"] = len(scenario.seeds)  # a limit gets all trials
     return replace(scenario, given=replace(given, for_limits=for_limits)), outline
+
+
+def raised_by_limits(scenario: Scenario) -> Collection[str]:
+    """Name the settings of a completed ``scenario`` that its limits have raised."""
+    return scenario.given.for_limits.keys() if scenario.given else ()
+
+
+def note_raised(keys: Collection[str]) -> None:
+    """Say that the run of a saved scenario is no repeat, if limits have raised any ``keys``."""
+    if keys:
+        names = joined(sorted(keys))
+        print_note(f"the limits need more samples and raise {names}, so the values can differ from the saved run's")
 
 
 def with_default_load(kind: type[Scenario], given: Mapping[str, Any], where: str = "") -> dict[str, Any]:

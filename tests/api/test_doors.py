@@ -14,7 +14,8 @@ import msgspec
 import pytest
 
 import consensus_bench
-from consensus_bench.api.scenarios import read_scenario
+from consensus_bench.api.running import run_experiment
+from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.cli import group
 from consensus_bench.experiments.comparison import run as comparison
 from consensus_bench.experiments.failover import run as failover
@@ -333,3 +334,31 @@ def test_a_saved_study_with_a_setting_plans_the_runs_of_the_keywords(earlier, ad
     direct = study_of(None, earlier | added)
     assert direct.runs.keys() != first.runs.keys()
     assert study_of(tmp_path / "saved.toml", added).runs.keys() == direct.runs.keys()
+
+
+@pytest.mark.parametrize(("limit", "seconds"), [("mean_ms=900", 3), ("p999_ms=900", 1 + 113)])
+@pytest.mark.parametrize("design", [{}, {"vary": {"conflict": [2]}}])
+def test_a_limit_changes_a_saved_scenario_only_if_it_needs_more_samples(design, limit, seconds):
+    """The saved run chose 3 s. At 10 ops/s per site, a p99.9 needs 113 s."""
+    given = {**REGIONS, "protocols": ["raft"], "seeds": [1], "workload": {"rate": 30}, **design}
+    saved = Source(given, resolved=given | {"duration": 3}, is_saved=True)
+    if design:
+        [run] = study_of(saved, {"limits": [limit]}).runs.values()
+        assert run.scenario.duration == seconds
+    else:
+        assert saved.setup(Scenario, {"limits": [limit]}).scenario.duration == seconds
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("design", [{}, {"vary": {"conflict": [2]}}])
+def test_a_run_that_a_limit_lengthens_says_so(design, tmp_path, capsys):
+    def notes(scenario, name, **settings):
+        run_experiment(None, scenario, {"out": tmp_path / name, "jobs": 1, **settings})
+        return [line for line in capsys.readouterr().err.splitlines() if "duration" in line]
+
+    light = {**REGIONS, "client_sites": ["Dublin"], "protocols": ["raft"], "runs": 1, "rate": 20, "no_sweeps": True}
+    light |= design
+    saved = tmp_path / "first" / "scenario.toml"
+    assert not notes(None, "first", **light)
+    assert not notes(saved, "mean", limits=["mean_ms=900"])
+    assert len(notes(saved, "tail", limits=["p999_ms=900"])) == 1
