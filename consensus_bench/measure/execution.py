@@ -37,6 +37,7 @@ from consensus_bench.simulation.process_loading import ProcessError
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import SECOND_NS
 from consensus_bench.verification import Check, History
+from consensus_bench.verification.linearizability import Counts
 from consensus_bench.verification.local_reads import CONSISTENT_PREFIX, LINEARIZABLE_WRITES
 from consensus_bench.verification.online import NON_TRIVIALITY
 
@@ -89,6 +90,7 @@ def measure(run: Run, stop: Callable[[], bool] = bool) -> Outcome:
 
     numbers = outcome.numbers and _for_run(run, outcome.numbers, world, outcome.operations)
     outcome = msgspec.structs.replace(outcome, numbers=numbers)
+    world.release()
     return allowing_unanswered(outcome) if run.purpose == "capacity" else outcome
 
 
@@ -291,20 +293,30 @@ def check_history(operations: Operations) -> list[Check]:
 
 
 def check_linearizable(operations: Operations) -> Check:
-    """Check the client history, treating each key as an initially empty register."""
+    """Check the client history, treating each key as an initially empty register.
+
+    If no operation on a key has returned a value, any order of them is a linearization, so they are only counted.
+    """
+    import numpy as np
+
+    returns_value = (operations.kind != PUT) & operations.is_answered
+    is_observed = np.isin(operations.key, operations.key[returns_value])
+    observed = operations[is_observed]
+    others = operations[~is_observed]
+    counted = Counts(len(others), len(np.unique(others.key)), int((~others.is_answered).sum()))
+
     history = History()
     names = ("client", "key", "kind", "value", "result", "sent_ns", "answered_ns")
-    for start in range(0, len(operations), CHUNK):
-        chunk = operations[start : start + CHUNK]
+    for start in range(0, len(observed), CHUNK):
+        chunk = observed[start : start + CHUNK]
         for client, key, kind, value, result, sent, responded in chunk.tuples(*names):
             history.append(
                 client, key, KINDS[kind], value, None if result == NEVER else result, sent,
                 None if responded == NEVER else responded,
             )  # fmt: skip
-    verdict = history.check()
+    verdict = history.check(counted=counted)
     detail = verdict.detail
-    returned_values = int(((operations.kind != PUT) & operations.is_answered).sum())
-    if not returned_values and verdict.verdict == "holds":
+    if not returns_value.any():
         detail += "; no operation returns a value, so the check is vacuous"
     return Check(LINEARIZABILITY, verdict.verdict, verdict.checked, detail)
 

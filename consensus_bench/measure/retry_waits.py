@@ -46,6 +46,7 @@ def with_retry_waits(trial: Run, outcome: Outcome, stop: Callable[[], bool] = bo
         return violation_in_repeat(repeat, f"a client timeout of {timeout_ms:.0f} ms")
 
     gaps = site_gaps(trial, world, repeat.operations, impact.fault_ns)
+    world.release()
     waits_ms = {}
     for site in sites:
         saved_ms = (len(range(*impact.gaps_ns[site])) - len(gaps[site])) / NS_PER_MS

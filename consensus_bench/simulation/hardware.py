@@ -95,6 +95,7 @@ class Hardware(metaclass=ABCMeta):
         "window_bytes",
         "world",
     )  # fmt: skip
+    __deletable__ = ("replica",)  # for mypyc
     replica: Replica
 
     def __init__(self, world: WorldState, me: int, disk: Disk, timer_stream: Random) -> None:
@@ -115,6 +116,11 @@ class Hardware(metaclass=ABCMeta):
         self.incarnation = Incarnation(me)
         self.results = ReadResults(world.oldest_in_flight)
         self.timers: dict[Any, Timer] = {}
+
+    def release(self) -> None:
+        """Drop the replica of a finished run, with all its state."""
+        self.handlers.clear()
+        del self.replica
 
     def set_cpu_costs(self, profile: Profile) -> None:
         """Take the CPU costs from ``profile``."""

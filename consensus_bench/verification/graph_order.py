@@ -321,6 +321,13 @@ class GraphOrder:
             key.writes[replica] = 0
         self._executions[replica] = 0
 
+    def release(self) -> None:
+        """Drop what was recorded, after the last check."""
+        for column in self._chosen:
+            column.clear()
+        self._sessions.clear()
+        self._keys.clear()
+
     def commits(self, replica: ReplicaId) -> int:
         return sum(known.committed >> replica & 1 for known in self._all_chosen())
 

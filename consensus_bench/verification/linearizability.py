@@ -16,7 +16,7 @@ from array import array
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from types import MappingProxyType
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -90,6 +90,17 @@ class HistoryCheck(Check, frozen=True, kw_only=True):
     configurations: int = 0
 
 
+class Counts(NamedTuple):
+    """The size of a part of a history that needs no check. ``open`` counts the operations without a response."""
+
+    operations: int = 0
+    keys: int = 0
+    open: int = 0
+
+
+_NOTHING: Final = Counts()
+
+
 def _observed(answered: int, result: Hashable) -> tuple[int, Hashable]:
     return (ANY, None) if answered == FOREVER else (EXACT, result)
 
@@ -137,13 +148,13 @@ def violation_detail(key: Hashable, reason: str, operations: Sequence[Operation]
 class _Checker:
     """Checks a history that is partitioned by key."""
 
-    def __init__(self, operation: Callable[[int], Operation], budget: int) -> None:
+    def __init__(self, operation: Callable[[int], Operation], budget: int, counted: Counts = _NOTHING) -> None:
         self._operation = operation
         self._budget = budget
         self._configurations = 0
-        self._checked = 0
-        self._indeterminate = 0
-        self._keys = 0
+        self._checked = counted.operations
+        self._indeterminate = counted.open
+        self._keys = counted.keys
 
     def check(
         self,
@@ -317,9 +328,14 @@ class History:
             answered=None if answered == FOREVER else answered,
         )
 
-    def check(self, initial: int | None = None, budget: int = DEFAULT_BUDGET) -> HistoryCheck:
-        """Check linearizability, treating each key as a register that starts with ``initial``."""
-        return _Checker(self.operation, budget).check(self._partitions(), initial)
+    def check(
+        self, initial: int | None = None, budget: int = DEFAULT_BUDGET, counted: Counts = _NOTHING
+    ) -> HistoryCheck:
+        """Check linearizability, treating each key as a register that starts with ``initial``.
+
+        The verdict's numbers include ``counted``, which stands for the operations on other keys.
+        """
+        return _Checker(self.operation, budget, counted).check(self._partitions(), initial)
 
     def _partitions(self) -> Iterator[tuple[Key, list[Step]]]:
         """Yield the steps of each key lazily, to limit memory use."""

@@ -122,6 +122,11 @@ class Verifier:
         self._executions += self.order.executions(replica)
         self.order.restarted(replica)
 
+    def release(self) -> None:
+        """Drop what was recorded, after the last check. Only a graph has several objects per command."""
+        if isinstance(self.order, GraphOrder):
+            self.order.release()
+
     def chosen(self) -> Iterable[Command]:
         """Return the command chosen at each position, excluding no-ops."""
         return (command for command in self.order.chosen() if command.kind != "noop")

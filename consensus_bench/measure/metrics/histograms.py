@@ -40,7 +40,9 @@ class Histogram(msgspec.Struct, frozen=True, array_like=True):
         ordered = np.sort(times_ns)
         buckets = np.log1p(ordered) // width
         buckets[-1] += 1
-        _, starts, counts = np.unique(buckets, return_index=True, return_counts=True)
+        edges = np.concatenate([[True], buckets[1:] != buckets[:-1], [True]]).nonzero()[0]
+        starts = edges[:-1]
+        counts = np.diff(edges)
         levels = np.rint(np.log1p(np.add.reduceat(ordered, starts) / counts) / _STEP).astype(np.int64)
         return Histogram(np.diff(levels, prepend=0).tolist(), counts.tolist(), int(ordered.sum()))
 
@@ -103,6 +105,8 @@ def _without(times_ns: Integers, part_ns: Integers) -> Integers:
     """Remove each of ``part_ns`` once from ``times_ns``, which must contain them all."""
     import numpy as np
 
+    if len(times_ns) == len(part_ns):
+        return times_ns[:0]
     whole = np.sort(times_ns)
     part = np.sort(part_ns)
     equal_before = np.arange(len(part)) - np.searchsorted(part, part)

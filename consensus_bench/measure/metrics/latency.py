@@ -189,10 +189,11 @@ def _backlog_grows(operations: Operations, window: Window) -> bool:
     """
     import numpy as np
 
-    if _grows_throughout(operations, window):
+    in_flight = _in_flight_by_quarter(operations, window)
+    if _grows_throughout(operations, window, in_flight):
         return True
 
-    later = _in_flight_by_quarter(operations, window)[1:]
+    later = in_flight[1:]
     if window.rising and (np.diff(later) > 0).all():
         later = later[[0, -1]]
     return bool((_growth_scores(later) > _SIGNIFICANT).all())
@@ -203,7 +204,7 @@ def _grows_before_slowest(operations: Operations, window: Window) -> bool:
     rows = operations.measured(window)
     slowest = rows.latency_ns.argmax()
     before = Window(window.start_ns, int(rows.due_ns[slowest]))
-    return _grows_throughout(operations, before)
+    return _grows_throughout(operations, before, _in_flight_by_quarter(operations, before))
 
 
 def _in_flight_by_quarter(operations: Operations, window: Window) -> Integers:
@@ -217,9 +218,9 @@ def _in_flight_by_quarter(operations: Operations, window: Window) -> Integers:
     return in_flight
 
 
-def _grows_throughout(operations: Operations, window: Window) -> bool:
+def _grows_throughout(operations: Operations, window: Window, in_flight: Integers) -> bool:
     """Whether a queue grows in every quarter, and significantly in the two weakest together."""
-    weakest, second, *_ = sorted(_growth_scores(_in_flight_by_quarter(operations, window)))
+    weakest, second, *_ = sorted(_growth_scores(in_flight))
     piles_up = weakest > 0 and (weakest + second) / math.sqrt(2) > _SIGNIFICANT
     return bool(piles_up) and _later_arrivals_wait_longer(operations, window)
 
@@ -300,7 +301,7 @@ def summarise(sample: LatencySamples) -> Latencies:
 
     final = sample.uncensored()
     values, stuck_share = _summary_ms(sample, rising=sample.rising)
-    if not stuck_share and len(sample.latency_ns):  # nothing is stuck, so the uncensored latencies are valid
+    if not stuck_share and len(sample.latency_ns) and not sample.completed.all():  # the final latencies are valid
         values, _ = _summary_ms(final, rising=False)
     if sample.half is not None and len(sample.half.elapsed_ns):
         before, _ = _summary_ms(sample.half, rising=sample.rising)
@@ -349,7 +350,7 @@ def mixture_curve(samples: Sequence[LatencySamples], shares: Sequence[float]) ->
 def _latency_curve(sample: LatencySamples) -> tuple[Integers, NDArray[np.float64]]:
     """Return the ``survival_curve`` of the completed operations or, if some are stuck, of the censored samples."""
     is_censored = not len(sample.latency_ns)
-    if len(sample.elapsed_ns) and not is_censored:
+    if not (is_censored or sample.completed.all()):
         _, stuck_share = _summary_ms(sample, rising=sample.rising)
         is_censored = stuck_share > 0
     used = sample if is_censored else sample.uncensored()
@@ -364,7 +365,7 @@ def _summary_ms(sample: LatencySamples, *, rising: bool) -> tuple[list[float], f
     import numpy as np
 
     ordered, survival = survival_curve(sample.elapsed_ns, sample.completed, sample.repeats)
-    ranks = [int((survival > 1 - percentile + ROUNDING).sum()) for percentile in PERCENTILES]
+    ranks = (-survival).searchsorted([-(1 - percentile + ROUNDING) for percentile in PERCENTILES]).tolist()
     longest_ns = int(ordered[-1])
     unfinished = float(survival[-1])
     median_reached = ranks[0] < len(ordered)

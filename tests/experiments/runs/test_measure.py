@@ -21,6 +21,7 @@ from consensus_bench.measure.execution import (
     NO_ERROR,
     check_linearizable,
     check_requested,
+    collector_paused,
     measure,
 )
 from consensus_bench.measure.metrics.latency import LatencySamples, summarise
@@ -28,9 +29,10 @@ from consensus_bench.measure.operations import Window
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
-from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
+from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, KINDS, NEVER
 from consensus_bench.simulation.world import World
 from consensus_bench.simulation.world_state import Settings
+from consensus_bench.verification import History
 from consensus_bench.verification.online import NON_TRIVIALITY
 
 MS = 1_000_000
@@ -149,6 +151,19 @@ def test_a_finished_world_is_freed(protocol: str, changes: dict[str, Any], monke
     assert len(worlds) == 1 and worlds[0]() is None
 
 
+@pytest.mark.slow
+def test_the_collector_is_left_no_objects_per_operation() -> None:
+    def garbage(rate: int) -> tuple[int, int]:
+        run = run_of(protocols=["epaxos"], workload={"rate": rate})
+        gc.collect()
+        with collector_paused():
+            return len(measure(run).operations), gc.collect(0)
+
+    (few, least), (many, most) = garbage(100), garbage(1000)
+    assert many > 5 * few
+    assert most - least < (many - few) / 2
+
+
 def test_a_run_that_violates_agreement_has_no_measurements() -> None:
     result = measure(run_of(protocols=[f"{BROKEN}:Selfish"]))
     assert result.violated
@@ -217,6 +232,26 @@ def test_a_stale_read_is_not_linearizable() -> None:
     stale = operation(20, 30, client=1, sequence=1, kind=get, result=NEVER)
     assert check_linearizable(table(write, fresh)).verdict == "holds"
     assert check_linearizable(table(write, stale)).verdict == "violated"
+
+
+_STEPS = st.tuples(st.integers(0, 3), st.sampled_from(KINDS[:3]), st.integers(0, 4), st.integers(0, 9), st.booleans())
+
+
+@given(st.lists(_STEPS, max_size=8))
+def test_keys_without_a_result_change_neither_verdict_nor_counts(steps) -> None:
+    whole = History()
+    rows = []
+    for value, (key, kind, result, sent, is_answered) in enumerate(steps, 1):
+        answered = sent + 2 if is_answered else None
+        whole.append(0, key, kind, value, result or None, sent, answered)
+        times = {"sent_ns": sent, "answered_ns": answered or NEVER}
+        rows.append({"key": key, "kind": KIND_CODES[kind], "value": value, "result": result or NEVER, **times})
+
+    expected = whole.check()
+    found = check_linearizable(table(*rows))
+    assert found.verdict == expected.verdict
+    if found.verdict == "holds":
+        assert found.checked == expected.checked and found.detail.startswith(expected.detail)
 
 
 def test_incomplete_operations_are_reported() -> None:
