@@ -30,6 +30,7 @@ from consensus_bench.measure.outcome import CLOSED_LOOP, Numbers, Outcome
 from consensus_bench.measure.run import Run, Stopped
 from consensus_bench.measure.settling import settle_and_check
 from consensus_bench.measure.steady_state import lead_into_load, service, usage_without_stragglers
+from consensus_bench.measure.tapered_counters import TaperedCounters
 from consensus_bench.measure.windows import fullest_windows
 from consensus_bench.simulation.operations import KIND_CODES, KINDS, NEVER
 from consensus_bench.simulation.outage_probes import add_probes
@@ -86,9 +87,12 @@ def measure(run: Run, stop: Callable[[], bool] = bool) -> Outcome:
     add_probes(world, run.probes)
     if run.lead_in:
         world.env.spawn(lead_into_load(world, run.lead_in))
+    tapered = TaperedCounters(world) if run.fits_usage else None
     outcome = run_and_check(world, stop)
 
     numbers = outcome.numbers and _for_run(run, outcome.numbers, world, outcome.operations)
+    if numbers and tapered:
+        numbers = msgspec.structs.replace(numbers, usage=usage_without_stragglers(world, tapered.growth()))
     outcome = msgspec.structs.replace(outcome, numbers=numbers)
     world.release()
     return allowing_unanswered(outcome) if run.purpose == "capacity" else outcome
@@ -107,9 +111,6 @@ def started(build: Callable[[], World]) -> World | Outcome:
 def _for_run(run: Run, numbers: Numbers, world: World, operations: Operations) -> Numbers:
     """Add the measurements that only some runs ask for."""
     window = window_of(run.settings)
-    if run.fits_usage:
-        numbers = msgspec.structs.replace(numbers, usage=usage_without_stragglers(world, fitted=True))
-
     if run.lead_in:
         at_full_load = operations[operations.due_ns >= run.lead_in.until_s * SECOND_NS]
         numbers = msgspec.structs.replace(

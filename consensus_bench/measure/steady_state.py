@@ -57,9 +57,9 @@ def service(operations: Operations, window: Window) -> Service:
     return Service(served, unserved, quantile(sorted(times_ns.tolist()), 0.95) / 1e6)
 
 
-def usage_without_stragglers(world: World, *, fitted: bool = False) -> list[Usage]:
+def usage_without_stragglers(world: World, growth: list[list[int]] | None = None) -> list[Usage]:
     """Return the usage, in which the CPU of a slow replica is no limit if neither clients nor quorums need it."""
-    usage = world.usage(fitted)
+    usage = world.usage(growth)
     if (world.groups is not None and world.groups.layout.count > 1) or world.protocol.counts_replies:
         return usage
 
