@@ -335,12 +335,13 @@ class OutputFolder:
 
     def finish(self, results: Results | None, lab: Lab) -> None:
         """Publish the tables and then the manifest. A complete folder needs its store no longer."""
-        is_complete = not lab.is_closed
-        obsolete = [file for file in self._files if file.endswith(".csv")]  # which must not pass for this run's
-        publish(self.draft(results.tables if results else {}), self.path, obsolete if is_complete else ())
         if results is None:
+            publish(self.stage, self.path)
             return
 
+        is_complete = not lab.is_closed
+        obsolete = [file for file in self._files if file.endswith(".csv")]  # which must not pass for this run's
+        publish(self.draft(results.tables), self.path, obsolete)
         manifest = {
             "format": MANIFEST_FORMAT,
             "name": self._name,

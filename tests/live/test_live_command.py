@@ -194,9 +194,9 @@ def test_output_compares_simulated_with_measured_and_warns_of_a_busy_host(tmp_pa
     assert [float(row["simulated_ms"]) for row in rows] == [40, 20, 40]
     assert [float(row["measured_ms"]) for row in rows] == pytest.approx(list(measured))
     assert float(rows[1]["deviation"]) == pytest.approx(20 / measured.iloc[1] - 1, abs=1e-5)
-    (section,) = live_sections(tmp_path, run.manifest)
+    (section,) = live_sections(tmp_path, run.recorded)
     assert "busy" in texts_in([section])[0]
-    assert not busy_warning({"live": {"load": {"run": {"busy": False}}}})
+    assert not busy_warning(Manifest.of({"live": {"load": {"run": {"busy": False}}}}))
     assert run_live(prepare_live(read_toml(tmp_path / "scenario.toml"), {"out": str(tmp_path)})).reused
 
 

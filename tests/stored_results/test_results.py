@@ -66,6 +66,12 @@ def test_committed_results_are_small_and_every_figure_is_linked() -> None:
     assert {file.resolve() for file in files if file.suffix in (".png", ".svg", ".html")} - linked == set()
 
 
+@pytest.mark.parametrize("name", ["break", "break-even", "failover/leader", "plan", "reference", "reproduce"])
+def test_a_committed_report_can_be_written_again(name: str) -> None:
+    """An edit by hand would break its checksum."""
+    check_output(RESULTS / name, "report.md", "figures/*.png")
+
+
 def test_every_make_target_has_help_and_every_generator_exists() -> None:
     makefile = "".join((ROOT / name).read_text(encoding="utf-8") for name in ("Makefile", "results/Makefile"))
     assert re.findall(r"^([a-z-]+):(?!.*## )", makefile, re.MULTILINE) == []
@@ -287,7 +293,8 @@ def test_speed_page_has_a_row_per_point(tmp_path: Path, monkeypatch: pytest.Monk
     cost = round(speed.measure(10, 5)["raft"])
     monkeypatch.setattr(speed, "_output", lambda *_, **__: f"raft 10 5 pure {cost}\nraft 10 3 pure 7\n")
     speed.simulator(tmp_path)
-    assert rows_of(tmp_path / "speed.md")[2:4] == [["SimPy", "5", "10", f"{cost:,}"], ["SimPy", "3", "10", "7"]]
+    rows = [row for row in rows_of(tmp_path / "speed.md") if row[0] in ("SimPy", "compiled")]
+    assert rows == [["SimPy", "5", "10", f"{cost:,}"], ["SimPy", "3", "10", "7"]]
 
 
 @pytest.mark.slow
@@ -354,8 +361,8 @@ def test_the_sensitivity_check_notices_a_lead_that_no_longer_ends() -> None:
 @pytest.mark.xslow
 def test_the_sensitivity_data_has_the_p99_and_the_median_of_too_few_trials() -> None:
     run = load(RESULTS / "reference")
-    is_epaxos = run.scorecard["protocol"] == "epaxos"
-    run.scorecard.loc[is_epaxos, ["failover_surviving_sites_ms", "failover_surviving_sites_p95_ms"]] = [620.0, None]
+    samples = run.scorecard_samples
+    samples.loc[samples.eval("protocol == 'epaxos' and metric == 'failover_surviving_sites_ms'"), "value"] = 620.0
     rows = sensitivity.records("Default", run)
     pooled = run.summary.query("seed == 'ALL' and site == 'ALL' and metric == 'execute'")
     assert list(rows["p99_ms"]) == [f"{ms:.0f}" for ms in pooled["sites_p99_ms"]]

@@ -8,7 +8,9 @@ from unittest.mock import Mock
 import pytest
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.folder.tables import Results
 from consensus_bench.lab import output_folder as module
+from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.lock import is_unlocked, locked
 from consensus_bench.lab.output_folder import OutputFolder, new_folder
 
@@ -23,6 +25,18 @@ def test_the_store_survives_reopening_unless_the_code_changed(tmp_path):
     for value, code, expected in ((1, "code", 1), (2, "code", 1), (3, "other", 3), (4, "code", 4)):
         with folder_at(tmp_path, code).opened() as store:
             assert store.result("a", int, Mock(return_value=value)) == expected
+
+
+def test_an_interrupted_repeat_with_other_code_mixes_no_tables(tmp_path):
+    def tables_after(code, tables, is_closed):
+        folder = OutputFolder("x", {"name": "x"}, {"sha256": code}, tmp_path, ["a.csv", "b.csv"])
+        with folder.opened() as store:
+            folder.finish(tables and Results(tables, {}, 1), Lab(store.closed() if is_closed else store))
+        return {file.name: file.read_text() for file in tmp_path.glob("*.csv")}
+
+    old = {"a.csv": "old", "b.csv": "old"}
+    assert tables_after("first", old, False) == tables_after("second", None, True) == old
+    assert tables_after("second", {"a.csv": "new"}, True) == {"a.csv": "new"}
 
 
 def test_a_locked_folder_is_rejected(tmp_path):
