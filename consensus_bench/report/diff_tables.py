@@ -81,6 +81,8 @@ def read_compared(folder: Path) -> Compared:
         raise ConfigError(f"diff: {folder}: give folders of compare, throughput, failover, elections or study")
     frame = _READERS[command](folder)
     columns = list(map(str, frame))
+    if "protocol" not in columns:
+        raise ConfigError(f"diff: {folder}: its table of results is missing; restore it or repeat the run")
     kind = "elections"
     keys = columns[: columns.index("protocol") + 1]
     definitions: dict[str, str] = {}

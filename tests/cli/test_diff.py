@@ -69,31 +69,38 @@ def test_a_diff_that_compares_nothing_is_inconclusive(tmp_path: Path) -> None:
     assert (status, data["ok"], data["changes"], len(data["warnings"])) == (3, False, [], 1)
 
 
-def with_tails(folder: Path, by_seed: list[float], pooled: float) -> Path:
-    """Write a run in which every p99 of a seed is that of ``by_seed``."""
+def with_tails(folder: Path, by_seed: list[float], pooled: float, measure: str = "p99_ms") -> Path:
+    """Write a run in which every ``measure`` of a seed is that of ``by_seed``."""
     run_folder.write(folder, ("raft",), seeds=3)
     table = pd.read_csv(folder / "summary.csv", dtype={"seed": str})
-    table["p99_ms"] = table["seed"].map(dict(zip(("1", "2", "3", "ALL"), (*by_seed, pooled), strict=True)))
+    table[measure] = table["seed"].map(dict(zip(("1", "2", "3", "ALL"), (*by_seed, pooled), strict=True)))
     table.to_csv(folder / "summary.csv", index=False)
     return folder
 
 
-@pytest.mark.parametrize(
-    ("by_seed", "pooled", "is_worse"),
-    [
-        ([150, 160, 450], 420, True),
-        slow_if(True, [80, 90, 380], 420, False),
-        slow_if(True, [150, 160, 450], 300, False),
-    ],
-)
+@pytest.mark.parametrize(("by_seed", "is_worse"), [([150, 160, 450], True), slow_if(True, [80, 130, 380], False)])
 def test_the_percentile_is_that_of_all_operations_and_the_seeds_confirm_only_their_direction(
-    tmp_path: Path, by_seed: list[float], pooled: float, is_worse: bool
+    tmp_path: Path, by_seed: list[float], is_worse: bool
 ) -> None:
     before = with_tails(tmp_path / "before", [100, 110, 400], 350)
-    changes = consensus_bench.diff(before, with_tails(tmp_path / "after", by_seed, pooled)).changes
+    changes = consensus_bench.diff(before, with_tails(tmp_path / "after", by_seed, 420)).changes
     [tail] = (each for each in changes if each.measure == "p99_ms")
-    assert (tail.before, tail.after, tail.ratio.mean) == (350, pooled, pooled / 350)
+    assert (tail.before, tail.after, tail.ratio.mean) == (350, 420, 420 / 350)
     assert tail.significant == tail.is_worse(0.01) == is_worse
+
+
+@pytest.mark.parametrize(("measure", "pooled"), [("p99_ms", 300), slow_if(True, "silence_ms", 351)])
+def test_a_value_over_all_seeds_hides_no_regression_of_every_seed(tmp_path: Path, measure: str, pooled: float) -> None:
+    before = with_tails(tmp_path / "before", [100, 110, 390], 350, measure)
+    changes = consensus_bench.diff(before, with_tails(tmp_path / "after", [150, 160, 440], pooled, measure)).changes
+    [found] = (each for each in changes if each.measure == measure)
+    assert (found.before, found.after, found.is_paired_mean, found.is_worse(0.1)) == (200, 250, True, True)
+
+
+def test_a_comparison_without_its_tables_is_refused(before: Path, tmp_path: Path) -> None:
+    after = shutil.copytree(before, tmp_path / "after", ignore=shutil.ignore_patterns("summary.csv"))
+    with pytest.raises(ConfigError, match="missing"):
+        consensus_bench.diff(before, after)
 
 
 def scaled(tmp_path: Path, measure: str, factors: list[float]) -> str:

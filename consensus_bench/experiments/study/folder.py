@@ -215,6 +215,8 @@ def _check_folder(study: Study, folder: Path) -> None:
         name = min(files).relative_to(folder)
         raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {name}")
     check_output(folder, f"{RESULTS}/*.parquet")
+    if manifest and _would_lose_results(study, manifest, folder):
+        raise ConfigError(f"out '{folder}': holds another study's results; choose another folder or remove this one")
     others = len(stored_keys(folder) - study.runs.keys() - _of_further_seeds(study, folder))
     if others and manifest and other_release(manifest):
         raise ConfigError(f"out '{folder}': holds runs that cannot be reused; {how_to_finish(folder)}")
@@ -223,6 +225,12 @@ def _check_folder(study: Study, folder: Path) -> None:
             f"out '{folder}': holds {others} runs with other settings or other code; choose another folder or remove "
             "this one"
         )
+
+
+def _would_lose_results(study: Study, manifest: dict[str, Any], folder: Path) -> bool:
+    """Whether the folder has another scenario's results, but no longer the runs from which to make them again."""
+    lacks_runs = manifest.get("runs", 0) > len(stored_keys(folder))
+    return lacks_runs and bool(different(manifest["scenario"], _stored_identity(study)))
 
 
 def _of_further_seeds(study: Study, folder: Path) -> set[str]:

@@ -144,6 +144,13 @@ def _one_seed(runs: LatencyRuns) -> Note:
     return _ONE_ELECTION if len(reelected) > 1 else _ONE_SEED
 
 
+def _least_certain(row: Row) -> str:
+    """Name the protocol with the widest range, which explains why the worst value may yet be unranked."""
+    widths = {name: first.high - first.low for name, (first, *_) in row.cells.items()}
+    widest = [name for name, width in widths.items() if width == max(widths.values()) < math.inf]
+    return f", which is least certain for {display_names(widest)}" if len(widest) == 1 else ""
+
+
 def seed_questions(rows: Sequence[Row], where: str = "") -> Iterator[Note]:
     """Say if more seeds may decide: the verdict on ``rows`` is unclear, or one side of a trade-off is."""
     found = verdict(rows)
@@ -152,6 +159,7 @@ def seed_questions(rows: Sequence[Row], where: str = "") -> Iterator[Note]:
         shares = [cell[0].value for row in rows if row.condition == AVAILABILITY for cell in row.cells.values()]
         do_differ = shares and max(shares) - min(shares) >= IN_TIME.resolution
         subject = rows[-1].measures[0].noun if do_differ else "latency"
-        yield open_question("seeds", f"rank the {subject} {where}".strip())
+        question = f"rank the {subject} {where}".strip()
+        yield open_question("seeds", question + (_least_certain(rows[-1]) if do_differ else ""))
     elif found.kind == "trade-off" and any(duel.kind == "trade-off" and not duel.leads for duel in duels):
         yield open_question("seeds", f"confirm the trade-off {where}".strip())

@@ -8,6 +8,7 @@ from four_sites import data_with
 from pytest import approx
 
 import consensus_bench
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.comparison.study_rows import WITH_FAULTS
 from consensus_bench.experiments.study import store
 from consensus_bench.experiments.study.folder import StudyFolder
@@ -165,6 +166,20 @@ def test_an_interrupted_larger_study_keeps_no_numbers_of_the_smaller(folder, tmp
     assert [file.name for file in tmp_path.glob("*.csv")] == ["notes.csv"]
     assert read_pooled(tmp_path) is None
     assert 6 < read_results(tmp_path).groupby(["protocol", "seed"]).ngroups == len(stored_keys(tmp_path)) < 12
+
+
+def test_another_study_does_not_replace_results_whose_runs_were_deleted(folder, tmp_path):
+    shutil.copytree(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("runs"))
+    with pytest.raises(ConfigError, match="another study"):
+        executed(tmp_path, vary=["size=32"])
+    assert read_results(tmp_path).equals(read_results(folder))
+
+
+@pytest.mark.slow
+def test_diff_of_a_study_without_pooled_rows_says_that_it_shows_means(folder, tmp_path):
+    shutil.copytree(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(POOLED_FILE))
+    tails = [each for each in consensus_bench.diff(tmp_path, folder).changes if each.measure == "execute_p99_ms"]
+    assert [each.is_paired_mean for each in tails] == [True, True]
 
 
 @pytest.mark.slow
