@@ -334,12 +334,17 @@ class OutputFolder:
         return self.stage
 
     def finish(self, results: Results | None, lab: Lab) -> None:
-        """Publish the tables and then the manifest. A complete folder needs its store no longer."""
+        """Publish the tables and then the manifest. A complete folder needs its store no longer.
+
+        The complete results of other code stay whole until the new ones are complete too.
+        """
+        is_complete = not lab.is_closed
+        if not is_complete and (read_manifest(self.path) or {}).get("complete"):
+            return
         if results is None:
             publish(self.stage, self.path)
             return
 
-        is_complete = not lab.is_closed
         obsolete = [file for file in self._files if file.endswith(".csv")]  # which must not pass for this run's
         publish(self.draft(results.tables), self.path, obsolete)
         manifest = {

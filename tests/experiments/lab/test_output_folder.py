@@ -35,8 +35,11 @@ def test_an_interrupted_repeat_with_other_code_mixes_no_tables(tmp_path):
         return {file.name: file.read_text() for file in tmp_path.glob("*.csv")}
 
     old = {"a.csv": "old", "b.csv": "old"}
-    assert tables_after("first", old, False) == tables_after("second", None, True) == old
-    assert tables_after("second", {"a.csv": "new"}, True) == {"a.csv": "new"}
+    new = {"a.csv": "new"}
+    assert tables_after("first", old, True) == old
+    assert tables_after("second", new, True) == new
+    assert tables_after("first", old, False) == old
+    assert tables_after("second", new, True) == old  # a complete result outlives the interruption
 
 
 def test_a_locked_folder_is_rejected(tmp_path):
