@@ -254,7 +254,10 @@ DECLARED: Final = {
 def test_every_declared_metric_can_regress(tmp_path: Path, table: str) -> None:
     (file, declared), folders = DECLARED[table], []
     for factor in (1, 2):
-        folders.append(unpack("0.3.0", table.split()[0], tmp_path / str(factor)))
+        if table == "compare":  # an older one would get its percentiles from its operations
+            folders.append(run_folder.write(tmp_path / str(factor), seeds=1))
+        else:
+            folders.append(unpack("0.3.0", table.split()[0], tmp_path / str(factor)))
         rows = pd.read_csv(folders[-1] / file, dtype={"seed": str})
         for number, (name, metric) in enumerate(declared.metrics.items(), 1):
             rows[name] = number * factor if metric.better == "lower" else number / factor

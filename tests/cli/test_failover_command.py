@@ -77,10 +77,9 @@ def test_a_site_crash_stops_all_its_replicas(tmp_path: Path, monkeypatch: pytest
     where = ("--sites", "Virginia:2,eu-west-1:2,us-west-2", "--leader", "Oregon", "--fault", "crash-site:Ashburn")
     assert invoke("failover", *QUICK, *where, "--out", str(tmp_path / "run"))[0] == 0
     assert '"us-east-1a,us-east-1b"' in (tmp_path / "run" / "faults.csv").read_text()
-    section = (
-        (tmp_path / "run" / "report.md").read_text().split("\n## Downtime")[1].partition("| protocol | detect |")[0]
-    )
-    assert re.search(r"\bfails\b.* clients: Raft", section)
+    summary, section = (tmp_path / "run" / "report.md").read_text().split("\n## Downtime")
+    section = section.partition("\n## ")[0]
+    assert re.search(r"Northern Virginia.* fails\b.* clients", summary)
     assert "| Northern Virginia" not in section and "| Dublin a" in section, "a failed site has no downtime row"
     command = json.loads((tmp_path / "run" / "manifest.json").read_bytes())["command"]
     assert "--sites us-east-1:2,eu-west-1:2,us-west-2 " in command

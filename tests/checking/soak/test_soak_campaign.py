@@ -104,9 +104,10 @@ def test_a_failed_scenario_is_minimized_and_reproduces(tmp_path: Path, monkeypat
     monkeypatch.setattr(soak_schedules, "SCHEDULES", 0)
     monkeypatch.setattr(soak_schedules, "_LATE_READS", 0)
     monkeypatch.setattr(soak_schedules, "_COMEBACKS", 0)
-    spec = f"{MUTANTS / 'raft_mutants.py'}:ExecutesRetries"  # nearly every run shows it
+    monkeypatch.chdir(MUTANTS.parent)  # a path is saved relative to the working directory
+    spec = "mutants/raft_mutants.py:ExecutesRetries"  # nearly every run shows it
     out = tmp_path / "soak"
-    arguments = [spec, "--runs", "1", "--jobs", "1", "--shrink", "1", "--out", str(out), "--json"]
+    arguments = [str(MUTANTS.parent / spec), "--runs", "1", "--jobs", "1", "--shrink", "1", "--out", str(out), "--json"]
     result = CliRunner().invoke(command, arguments, standalone_mode=False, catch_exceptions=False)
     assert result.return_value == 1
     output = json.loads(result.stdout)
