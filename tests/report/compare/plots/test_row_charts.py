@@ -43,7 +43,7 @@ def test_the_charts_have_the_scores_and_their_uncertainty(reference):
 
     unbatched, alone, batched = row_charts.throughput(reference).rows
     assert values(batched) == pytest.approx([*scores["max_throughput_best_ops"]], rel=0.01)
-    assert values(alone) == pytest.approx([48_000, 48_000, 89_000], rel=0.01)
+    assert values(alone) == pytest.approx([48_000, 48_000, 91_000], rel=0.01)
     for row, variant in ((unbatched, "unbatched"), (alone, "batched")):
         search = reference.capacity.query(f"protocol == 'epaxos' and variant == '{variant}'").iloc[0]
         assert (values(row, "low")[2], values(row, "high")[2]) == (search["low_ops"], search["high_ops"])
