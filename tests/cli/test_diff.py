@@ -89,7 +89,9 @@ def test_the_percentile_is_that_of_all_operations_and_the_seeds_confirm_only_the
     assert tail.significant == tail.is_worse(0.01) == is_worse
 
 
-@pytest.mark.parametrize(("measure", "pooled"), [("p99_ms", 300), slow_if(True, "silence_ms", 351)])
+@pytest.mark.parametrize(
+    ("measure", "pooled"), [("p99_ms", 351), slow_if(True, "p99_ms", 300), slow_if(True, "silence_ms", 380)]
+)
 def test_a_value_over_all_seeds_hides_no_regression_of_every_seed(tmp_path: Path, measure: str, pooled: float) -> None:
     before = with_tails(tmp_path / "before", [100, 110, 390], 350, measure)
     changes = consensus_bench.diff(before, with_tails(tmp_path / "after", [150, 160, 440], pooled, measure)).changes
