@@ -91,6 +91,7 @@ class StudyFolder:
     def opened(self) -> Iterator[Store]:
         folder = self.path
         with locked(folder, self._shard), pinned(self._study.sources):
+            _check_results(self._study, folder)
             if self._is_whole:
                 _drop_unrepeatable_runs(self._study, folder)
             study = with_stored_seeds(self._study, folder)
@@ -215,8 +216,6 @@ def _check_folder(study: Study, folder: Path) -> None:
         name = min(files).relative_to(folder)
         raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {name}")
     check_output(folder, f"{RESULTS}/*.parquet")
-    if manifest and _would_lose_results(study, manifest, folder):
-        raise ConfigError(f"out '{folder}': holds another study's results; choose another folder or remove this one")
     others = len(stored_keys(folder) - study.runs.keys() - _of_further_seeds(study, folder))
     if others and manifest and other_release(manifest):
         raise ConfigError(f"out '{folder}': holds runs that cannot be reused; {how_to_finish(folder)}")
@@ -227,10 +226,15 @@ def _check_folder(study: Study, folder: Path) -> None:
         )
 
 
-def _would_lose_results(study: Study, manifest: dict[str, Any], folder: Path) -> bool:
-    """Whether the folder has another scenario's results, but no longer the runs from which to make them again."""
-    lacks_runs = manifest.get("runs", 0) > len(stored_keys(folder))
-    return lacks_runs and bool(different(manifest["scenario"], _stored_identity(study)))
+def _check_results(study: Study, folder: Path) -> None:
+    """Raise ``ConfigError`` if the folder has results of other settings or other code, but no longer their runs."""
+    manifest = read_manifest(folder) or {}
+    if manifest.get("kind") != KIND or manifest.get("runs", 0) <= len(stored_keys(folder)):
+        return
+    if different(manifest["scenario"], _stored_identity(study)) or manifest["code"]["sha256"] != study.code["sha256"]:
+        raise ConfigError(
+            f"out '{folder}': holds results with other settings or other code; choose another folder or remove this one"
+        )
 
 
 def _of_further_seeds(study: Study, folder: Path) -> set[str]:

@@ -15,6 +15,7 @@ from consensus_bench.experiments.study.folder import StudyFolder
 from consensus_bench.experiments.study.run import measurements, run_study
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.latency_tables import SUMMARY, summary_table
+from consensus_bench.folder.manifest_file import read_manifest, write_manifest
 from consensus_bench.folder.pooled_runs import POOLED_COLUMNS
 from consensus_bench.folder.study import MEASUREMENTS, POOLED_FILE, read_pooled, read_results, stored_keys
 from consensus_bench.lab.lab import Lab
@@ -170,9 +171,24 @@ def test_an_interrupted_larger_study_keeps_no_numbers_of_the_smaller(folder, tmp
 
 def test_another_study_does_not_replace_results_whose_runs_were_deleted(folder, tmp_path):
     shutil.copytree(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("runs"))
-    with pytest.raises(ConfigError, match="another study"):
+    with pytest.raises(ConfigError, match="other settings"):
         executed(tmp_path, vary=["size=32"])
     assert read_results(tmp_path).equals(read_results(folder))
+
+
+def test_other_code_does_not_replace_results_whose_runs_were_deleted(folder, tmp_path):
+    shutil.copytree(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("runs"))
+    manifest = read_manifest(tmp_path)
+    write_manifest(tmp_path, manifest | {"code": manifest["code"] | {"sha256": "0" * 64}})
+    with pytest.raises(ConfigError, match="other code"):
+        executed(tmp_path)
+    assert not (tmp_path / "runs").exists()
+
+
+@pytest.mark.slow
+def test_the_same_study_repeats_the_runs_that_were_deleted(folder, tmp_path):
+    shutil.copytree(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("runs"))
+    assert stored_keys(executed(tmp_path)) == stored_keys(folder)
 
 
 @pytest.mark.slow
