@@ -53,6 +53,8 @@ def columns_by_file(section):
 
 def documented(command, file):
     """Return the columns of ``file``, from the command's own section or else from the first that describes it."""
+    if own_section := SECTIONS.get(f"`{file}`"):
+        return row_names(own_section) | COMMON
     for text in (SECTIONS.get(command, ""), *SECTIONS.values()):
         if columns := columns_by_file(text).get(file):
             return columns | COMMON
@@ -102,6 +104,7 @@ RUNS = {
     "liveness": "epaxos",
 }
 READERS = {".csv": pd.read_csv, ".parquet": pd.read_parquet, "checks.json": pd.read_json}
+CHECKED_APART = {("study", "results.csv"), ("study", "pooled.parquet")}
 
 
 def test_every_command_is_listed():
@@ -121,13 +124,25 @@ def test_written_files_and_columns_are_documented(command, tmp_path, monkeypatch
     assert invoke(command, *shlex.split(RUNS[command]), "--out", tmp_path / "out").exit_code == 0
     for path in (tmp_path / "out").iterdir():
         assert f"`{path.name}{'/' if path.is_dir() else ''}`" in PAGE, path.name
-        if read := READERS.get(path.suffix) or READERS.get(path.name):
+        read = READERS.get(path.suffix) or READERS.get(path.name)
+        if read and (command, path.name) not in CHECKED_APART:
             assert {*read(path)} <= documented(command, path.name), path.name
     if command == "study":
-        added = {"clients", "tolerated_failures", "leader_changes", "below_lower_bound"}
-        added |= {name for name in documented("compare", "costs.csv") if name.endswith("_per_commit")}
-        added |= {"fast_share", "commits", "offered_ops", "busiest_site", "busiest_resource", "utilisation"}
-        added |= {"cpu", "network_card", "disk", "lag_commands", "falls_behind", "groups_led", "groups_hosted"}
-        for keys in ("private", "contended"):
-            added |= {f"{keys}_{name}" for name in ("count", "p50_ms", "p90_ms", "p99_ms")}
-        assert {*pd.read_parquet(tmp_path / "out/results")} == documented("compare", "summary.csv") | added
+        check_study_columns(tmp_path / "out")
+
+
+def check_study_columns(folder):
+    """A study's tables are described in prose, by what they add to others."""
+    assert {*pd.read_csv(folder / "results.csv")} - documented("study", "results.csv") == {"clients"}
+
+    added = {"clients", "leader_changes", "below_lower_bound"}
+    for keys in ("private", "contended"):
+        added |= {f"{keys}_{name}" for name in ("count", "p50_ms", "p90_ms", "p99_ms")}
+    shared = documented("compare", "summary.csv") | added
+    assert {*pd.read_parquet(folder / "pooled.parquet")} == shared - {"seed"} | {"injected_faults"}
+
+    of_runs = {name for name in documented("compare", "costs.csv") if name.endswith("_per_commit")}
+    of_runs |= {"tolerated_failures", "fast_share", "commits", "offered_ops", "busiest_site", "busiest_resource"}
+    of_runs |= {"utilisation", "cpu", "network_card", "disk", "lag_commands", "falls_behind"}
+    of_runs |= {"groups_led", "groups_hosted"}
+    assert {*pd.read_parquet(folder / "results")} == shared | of_runs
