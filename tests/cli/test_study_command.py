@@ -38,13 +38,14 @@ def test_a_saved_study_file_can_be_extended(tmp_path: Path, monkeypatch: pytest.
     result = study(*QUICK, "--protocols", "raft", "--vary", "clients=1,2", "--out", out)
     assert result.exit_code == 0
     assert result.stderr.startswith("2 runs (2 ") and result.stderr.count("\n") == 1
-    _, table, _, (report, following) = (part.splitlines() for part in result.stdout.split("\n\n"))
-    header, *rows = (row.split() for row in table[1:])
+    *_, report, following = result.stdout.splitlines()
+    rows = re.findall(r"^  (\d+) +((\d+) / \S+)$", result.stdout, re.MULTILINE)
     page = Path(report.removeprefix("Report: ")).read_text("utf-8")
-    assert f">{' '.join(rows[0][1:])}<" in page.replace("\N{NO-BREAK SPACE}", " ")
-    assert (header, following.split()[2:]) == (["clients", "Raft"], ["study", f"{out}/scenario.toml", "--runs", "3"])
+    assert f">{rows[0][1]}<" in page.replace("\N{NO-BREAK SPACE}", " ")
+    assert re.search(r"^  clients +Raft$", result.stdout, re.MULTILINE)
+    assert following.split()[2:] == ["study", f"{out}/scenario.toml", "--runs", "3"]
     means = curves(out, PlotSpec("clients")).intervals()["raft"]
-    assert [row[:3] for row in rows] == [[str(clients), f"{mean.mean:.0f}", "ms"] for clients, mean in means.items()]
+    assert {int(clients): int(ms) for clients, _, ms in rows} == {key: round(each.mean) for key, each in means.items()}
     again = study(f"{out}/scenario.toml", "--vary", "clients=1,2,3", "--out", out, "--jobs", "1")
     assert re.findall(r"\d+", again.stderr)[:3] == ["3", "3", "2"], "runs, combinations and cached runs"
     assert set(pd.read_parquet(f"{out}/results").clients) == {1, 2, 3}
