@@ -60,7 +60,7 @@ def latency_rows(setup: Setup, run: Run, lab: Lab) -> tuple[list[Row], Finished]
     [entry] = (each for each in setup.entries if each.label == run.protocol)
     table = outcome.operations
     rows = rows_of_run(run, table)
-    changes = len(leader_changes(run, outcome)) if entry.protocol.has_leader else None
+    changes = len(leader_changes(run, outcome))
     below_bound = below_bound_cell(run.settings, write_quorum(setup, entry), numbers.faults, rows)
     rate = run.settings.workload.rate or None
     of_run = (entry.tolerates(len(setup.sites)), changes, below_bound, *costs_per_commit(numbers), rate)

@@ -192,8 +192,7 @@ def assert_same_scores(cell, command, seeds):
     ours, theirs = (each.reset_index().set_index("protocol") for each in (cell, command.scores))
     shared = ours.select_dtypes(float).columns.intersection(theirs.columns)
     for key, expected in theirs[shared].stack().dropna().items():
-        if key != ("epaxos", "leader_changes"):  # NaN in a study, and 0 in a comparison
-            assert ours.at[key] == pytest.approx(expected, rel=tolerance(key[1], seeds, 1e-4), abs=1e-5), key
+        assert ours.at[key] == pytest.approx(expected, rel=tolerance(key[1], seeds, 1e-4), abs=1e-5), key
 
 
 def assert_same_estimates(rows, command, seeds):
