@@ -99,7 +99,7 @@ def parse_limits(lines: Iterable[str], measures: Collection[str], protocols: Col
         name, _, text = line.partition("=")
         protocol, _, measure = name.strip().rpartition(".")
         value = float_or_nan(text)
-        if math.isnan(value):
+        if math.isnan(value) or measure.endswith(("<", ">")):
             raise ConfigError(f"--limit {line}: write [PROTOCOL.]MEASURE=NUMBER, as in {next(iter(measures))}=300")
         if measure not in measures:
             hint = did_you_mean(measure, measures)

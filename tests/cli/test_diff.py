@@ -347,6 +347,8 @@ def test_limits_are_checked_per_site(before: Path) -> None:
     [
         ("p99=300", "unknown metric 'p99'; did you mean 'p99_ms'"),
         ("p99_ms", r"write \[PROTOCOL.\]MEASURE=NUMBER"),
+        ("p99_ms <= 300", r"write \[PROTOCOL.\]MEASURE=NUMBER"),
+        ("raft.throughput_ops>=300", r"write \[PROTOCOL.\]MEASURE=NUMBER"),
         ("rafd.p99_ms=3", "'rafd' is not in this run; did you mean 'raft'"),
     ],
 )
