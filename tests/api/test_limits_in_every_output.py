@@ -7,7 +7,7 @@ from click.testing import CliRunner
 import consensus_bench
 from consensus_bench.cli.report import command as report
 from consensus_bench.folder.manifest_file import read_manifest, write_manifest
-from consensus_bench.report import write_comparison
+from consensus_bench.report.compare.write import write_comparison
 
 ONE_REGION = {
     "sites": ["Ohio:3"],

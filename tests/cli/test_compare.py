@@ -22,7 +22,6 @@ from hypothesis import strategies as st
 from small import BROKEN, PRIMARY, SITES
 from text_checks import mentions
 
-import consensus_bench.report
 from consensus_bench import cli
 from consensus_bench.cli.compare import command as compare_command
 from consensus_bench.cli.options import changes_from_flags
@@ -48,9 +47,8 @@ QUICK = [
 def _no_report(monkeypatch: pytest.MonkeyPatch) -> None:
     """Skip the report, which has its own tests."""
     skip_reports(monkeypatch)
-    monkeypatch.setattr(
-        consensus_bench.report, "print_summary", lambda folder, console: console.print("the summary"), raising=False
-    )
+    target = "consensus_bench.report.compare.terminal.print_summary"
+    monkeypatch.setattr(target, lambda folder, console: console.print("the summary"))
 
 
 def scenario_of(*args: str) -> Scenario:

@@ -10,14 +10,14 @@ from rich.console import Console
 
 from consensus_bench.experiments.comparison.run import FILES
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.report import load, print_summary
 from consensus_bench.report.common.setup.conditions import machine_lines, run_lines
 from consensus_bench.report.compare.page.opening import opening
 from consensus_bench.report.compare.page.over_time import TIMELINES
 from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.summary import comparison_topics, setup_lines
-from consensus_bench.report.compare.terminal import print_details
+from consensus_bench.report.compare.terminal import print_details, print_summary
 from consensus_bench.report.document.blocks import figure_names, texts_in
+from consensus_bench.report.load import load
 from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS, FAILOVER_CAVEAT, joint_caveat
 
 REFERENCE = Path(__file__).parents[3] / "results/reference"
