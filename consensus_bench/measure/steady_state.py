@@ -38,6 +38,8 @@ def lead_into_load(world: World, lead_in: LeadIn) -> ProcessGenerator:
         arrivals.set_speed(min(1.0, lead_in.rate / world.workload.rate) / load if arrivals in active else 0.0)
 
     yield world.env.at(round(lead_in.until_s * SECOND_NS))
+    for machine in world.machines:  # the light load would take hours to fill a TCP window
+        machine.context.send_queues.fill_unread_windows(world.env.now)
     for arrivals in active:
         arrivals.set_speed(len(sites) / sum(loads[each] for each in active))
 

@@ -143,6 +143,27 @@ def test_an_unreachable_follower_takes_no_capacity(protocol: str, fault: str) ->
 
 
 @all_protocols
+def test_a_paused_follower_takes_no_capacity_once_its_window_is_full(protocol: str) -> None:
+    """The NIC carries 150 copies per second, and a window holds 11."""
+    assert run(protocol, (0, 20, 20), {"bandwidth_mbps": 38.4}, ["pause:p2@0.1"], rate=100).median_ms < 50
+
+
+@all_protocols
+@pytest.mark.parametrize("snapshot_every", [0, 40])
+@pytest.mark.parametrize(
+    "other",
+    [[], ["crash:p0@2+0.5"], ["crash:p1@2.5+3"], ["crash:p2@3.1+0.5"], ["partition:p2>p0@2+2"], ["pause:p2@3.1+1"]],
+    ids=str,
+)
+@pytest.mark.slow
+def test_a_follower_catches_up_after_a_pause_that_filled_its_window(protocol, snapshot_every, other):
+    options = {"snapshot_every": snapshot_every}
+    world = run(protocol, (0, 20, 20), faults=["pause:p2@1+2", *other], rate=60, seconds=8.0, options=options).world
+    world.env.run(until=world.env.now + 40 * SECOND_NS)
+    assert len(set(commits(world))) == 1 and commits(world)[0] >= 60
+
+
+@all_protocols
 @pytest.mark.parametrize(
     ("rtts_ms", "costs", "faults"),
     [((0, 300, 300), {}, []), slow(FAR, {}, ["crash:p1@0.1"]), slow((0, 20, 20), slow_disks(1, 2), [])],

@@ -50,6 +50,19 @@ def test_the_maximum_is_that_of_the_remaining_replicas(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
+@pytest.mark.parametrize("fault", ["crash", "pause", "partition"])
+def test_a_leader_has_given_up_on_a_lost_follower(protocol: str, fault: str) -> None:
+    """Each write costs a proposal and a response, but no copy for the lost follower."""
+    profile = {"base": "zero", "send_us": 10_000}
+    faults = [f"{fault}:us-west-2@0"]
+    found = searched(
+        planned(protocols=[protocol], profile=profile, client_sites=NEARBY[:1], faults=faults, options=QUIET)
+    )
+    assert found.capacity.ops == pytest.approx(50, rel=0.1)
+
+
+@pytest.mark.slow
 def test_no_load_is_probed_without_a_majority() -> None:
     found = searched(planned(faults=["crash:followers@0"], options=QUIET))
     assert (found.capacity.ops, found.probes, found.survey.numbers.service.unserved) == (0, [], (0, 1, 2))
