@@ -6,6 +6,7 @@ The TCP window is a tenth of the default, so a link with a round trip of 300 ms 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import product
 from typing import Any, NamedTuple
 
 import msgspec
@@ -148,16 +149,18 @@ def test_a_paused_follower_takes_no_capacity_once_its_window_is_full(protocol: s
     assert run(protocol, (0, 20, 20), {"bandwidth_mbps": 38.4}, ["pause:p2@0.1"], rate=100).median_ms < 50
 
 
-@all_protocols
-@pytest.mark.parametrize("snapshot_every", [0, 40])
+@pytest.mark.parametrize(
+    ("protocol", "options"),
+    [*product(PROTOCOLS, [{}, {"snapshot_every": 40}]), ("atlas", {}), ("mencius", {})],
+    ids=str,
+)
 @pytest.mark.parametrize(
     "other",
     [[], ["crash:p0@2+0.5"], ["crash:p1@2.5+3"], ["crash:p2@3.1+0.5"], ["partition:p2>p0@2+2"], ["pause:p2@3.1+1"]],
     ids=str,
 )
 @pytest.mark.slow
-def test_a_follower_catches_up_after_a_pause_that_filled_its_window(protocol, snapshot_every, other):
-    options = {"snapshot_every": snapshot_every}
+def test_a_follower_catches_up_after_a_pause_that_filled_its_window(protocol, options, other):
     world = run(protocol, (0, 20, 20), faults=["pause:p2@1+2", *other], rate=60, seconds=8.0, options=options).world
     world.env.run(until=world.env.now + 40 * SECOND_NS)
     assert len(set(commits(world))) == 1 and commits(world)[0] >= 60
