@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from itertools import product
 from typing import Final
 
 import msgspec
@@ -17,6 +19,7 @@ from consensus_bench.simulation.world_state import SECOND_NS
 
 _MAX_UNANSWERED: Final = 0.05
 """A site is served if at most this share of its operations gets no response."""
+_REMINDER_NS: Final = 100_000_000
 
 
 class Service(msgspec.Struct, frozen=True):
@@ -38,10 +41,22 @@ def lead_into_load(world: World, lead_in: LeadIn) -> ProcessGenerator:
         arrivals.set_speed(min(1.0, lead_in.rate / world.workload.rate) / load if arrivals in active else 0.0)
 
     yield world.env.at(round(lead_in.until_s * SECOND_NS))
-    for machine in world.machines:  # the light load would take hours to fill a TCP window
-        machine.context.send_queues.fill_unread_windows(world.env.now)
+    world.env.spawn(_give_up_on_lost_peers(world))
     for arrivals in active:
         arrivals.set_speed(len(sites) / sum(loads[each] for each in active))
+
+
+def _give_up_on_lost_peers(world: World) -> ProcessGenerator:
+    """Fill the TCP windows toward unreachable and paused peers, which would take the light load hours.
+
+    Then remind the senders of those that are still full. At a low rate, they would forget between two commands.
+    """
+    size = sys.maxsize
+    while True:
+        for machine, peer in product(world.machines, range(world.cluster.size)):
+            machine.context.send_queues.note_sent(peer, size, world.env.now)
+        size = 0
+        yield world.env.timeout(_REMINDER_NS)
 
 
 def service(operations: Operations, window: Window) -> Service:

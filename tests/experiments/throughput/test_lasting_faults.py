@@ -63,6 +63,18 @@ def test_a_leader_has_given_up_on_a_lost_follower(protocol: str, fault: str) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("protocol", "send_us", "messages"),
+    [("multi-paxos", 50_000, 2), ("epaxos", 10_000, 3), ("atlas", 10_000, 3), ("mencius", 10_000, 3)],
+)
+def test_so_have_a_slow_leader_and_replicas_without_one(protocol: str, send_us: int, messages: int) -> None:
+    """Without a leader, a write costs a decision too. Heartbeats take up to a fifth of a slow CPU."""
+    cluster = {"profile": {"base": "zero", "send_us": send_us}, "client_sites": NEARBY[:1]}
+    found = searched(planned(protocols=[protocol], faults=["crash:us-west-2@0"], options=QUIET, **cluster))
+    assert 0.8 < found.capacity.ops * messages * send_us / 1e6 < 1
+
+
+@pytest.mark.slow
 def test_no_load_is_probed_without_a_majority() -> None:
     found = searched(planned(faults=["crash:followers@0"], options=QUIET))
     assert (found.capacity.ops, found.probes, found.survey.numbers.service.unserved) == (0, [], (0, 1, 2))
