@@ -93,7 +93,7 @@ def searched_topic(searches: Frame, manifest: Manifest, *, hot_share: float | No
     details = (*range_details(row), *limit_details(found, manifest, SEARCHED))
     row = replace(row, details=details, reasons=limit_reasons(found))
     notes = (
-        *limit_notes(found, manifest),
+        *limit_notes(found, row, manifest),
         *route_notes(found, manifest),
         *order_notes([row], searches, manifest, hot_share),
         *fault_notes(found, manifest),
@@ -125,7 +125,7 @@ def estimated_topic(
 
     notes = (
         *(FOLLOWERS_BATCH for row in rows if row.condition == "batched"),
-        *limit_notes(found, manifest),
+        *limit_notes(found, deciding, manifest),
         *(SECOND_ESTIMATE for _ in by_cpu_time),
         *order_notes(rows, searches, manifest, hot_share),
     )

@@ -13,7 +13,7 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.model import Estimate, Facts, Measure, Row
-from consensus_bench.report.ranking import gap
+from consensus_bench.report.ranking import gap, verdict
 from consensus_bench.report.topics.maxima import CPU_MISMATCH, Maximum
 
 _Maxima: TypeAlias = Mapping[str, Maximum]
@@ -31,13 +31,20 @@ _COSTS: Final = {
 """For each field of ``Cost``: its label, its printed unit, and the size of that unit."""
 
 
+def notable_ranges(row: Row) -> dict[str, Estimate]:
+    """Select the maxima whose range is wide, or leaves the order unclear."""
+    found = verdict([row])
+    unclear = found.front if found.kind == "uncertain" else ()
+    cells = {name: each for name, (each,) in row.cells.items()}
+    return {name: each for name, each in cells.items() if each.is_rough or (name in unclear and each.low < each.high)}
+
+
 def range_details(row: Row) -> Iterator[Row]:
-    """Yield the ends of the wide ranges among the maxima in ``row``. A doubt is stated in words instead."""
+    """Yield the ends of the ``notable_ranges``. A doubt is stated in words instead."""
     [measure] = row.measures
-    wide = {name: each for name, (each,) in row.cells.items() if each.is_rough and not each.doubt}
-    if wide:
+    if shown := {name: each for name, each in notable_ranges(row).items() if not each.doubt}:
         ends = tuple(replace(measure, key=f"{end}_ops", name=end, better="") for end in ("low", "high"))
-        cells = {name: (Estimate(each.low), Estimate(each.high)) for name, each in wide.items()}
+        cells = {name: (Estimate(each.low), Estimate(each.high)) for name, each in shown.items()}
         yield Row(condition=row.condition, label="plausible range", measures=ends, cells=cells, between=" to ")
 
 

@@ -18,17 +18,18 @@ from consensus_bench.report.notes import Note, condition, open_question
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.maxima import Maximum
 from consensus_bench.report.topics.real_code import is_best_case_of_epaxos, order_caveats
+from consensus_bench.report.topics.throughput_limits import notable_ranges
 
 _Maxima: TypeAlias = Mapping[str, Maximum]
 SECOND_ESTIMATE: Final = Note("The highest maximum is rough: its two estimates differ.", "Plan with the lower one.")
 FOLLOWERS_BATCH: Final = "A leader gets a message for each write, unless its followers batch too."
 
 
-def limit_notes(found: _Maxima, manifest: Manifest) -> Iterator[Note]:
-    """Say what the name of a bottleneck does not tell, and why a range is wide."""
+def limit_notes(found: _Maxima, row: Row, manifest: Manifest) -> Iterator[Note]:
+    """Say what the name of a bottleneck does not tell, and why a maximum in ``row`` has a range."""
     for text, names in _grouped(found, _unusual_limit).items():
         yield condition(f"Under {names}, {text}.")
-    fitted = [name for name, each in found.items() if each.has_assumed_cost and each.estimate.is_rough]
+    fitted = [name for name in notable_ranges(row) if found[name].has_assumed_cost]
     if fitted and not manifest.scenario.slo:
         yield condition(f"Under {display_names(fitted)}, the CPU cost of dependencies is an assumption.")
 

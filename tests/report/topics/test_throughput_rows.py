@@ -116,6 +116,14 @@ def test_a_lead_must_survive_both_ranges(raft, epaxos, expected):
     assert outcome(searched(search("raft", **raft), search("epaxos", **{"ops": 1000} | epaxos))) == expected
 
 
+@pytest.mark.parametrize(("raft_ops", "is_unclear"), [(16_900, True), (14_000, False)])
+def test_a_narrow_range_and_its_cause_are_given_if_it_leaves_the_order_unclear(raft_ops, is_unclear):
+    topic = searched(search("raft", raft_ops), search("epaxos", 18_600, low_ops=16_100, high_ops=20_000))
+    ranges = {name: ops for (measure, name), ops in numbers(topic).items() if measure == "low_ops"}
+    assert outcome(topic) == ("uncertain" if is_unclear else ("epaxos",))
+    assert (ranges, len(topic.notes)) == (({"epaxos": 16_100}, 1) if is_unclear else ({}, 0))
+
+
 def test_seeds_that_agree_do_not_hide_an_assumed_cost():
     rows = [search("raft", 1000, seed=n) for n in (1, 2)] + [
         search("epaxos", 1000, seed=n, high_ops=1500) for n in (1, 2)
