@@ -12,6 +12,7 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.metrics.by_kind import prefixed
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
+from consensus_bench.report.common.setup.cluster_lines import read_modes
 from consensus_bench.report.estimates import NOT_MEASURED
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 from consensus_bench.report.ranking import gap
@@ -121,7 +122,9 @@ def own_names(manifest: Manifest) -> tuple[str, str]:
     if faults:
         return "with the fault", "with the fault"
     label = _workload_label(manifest)
-    return label, f"{'for' if label in ('reads', 'writes') else 'with'} {label}"
+    phrase = f"{'for' if label in ('reads', 'writes') else 'with'} {label}"
+    modes = {*read_modes(manifest).values()}
+    return label, f"{phrase} {modes.pop()}" if len(modes) == 1 else phrase
 
 
 def marked_tail(tail: Estimate, operations: float) -> Estimate:

@@ -29,6 +29,13 @@ def advice(runs):
     return "".join(note.advice for note in latency_notes(runs, latency_topic(runs).deciding_rows))
 
 
+@pytest.mark.parametrize(("mode", "is_named"), [("lease", True), ("log", False)])
+def test_a_read_mode_that_all_share_is_part_of_the_condition(mode, is_named):
+    recorded = {"workload": {"clients": 10, "reads": 0.9}, "options": {"a": {"reads": "lease"}, "b": {"reads": mode}}}
+    row = latency_topic(runs_of(manifest=recorded, a=(100, 200), b=(100, 200))).rows[0]
+    assert ("lease" in row.phrase) == is_named
+
+
 def test_a_mean_has_students_interval_over_the_seeds():
     [row] = latency_topic(runs_of(raft=([99, 100, 101], 200))).rows
     mean, tail = row.cells["raft"]
