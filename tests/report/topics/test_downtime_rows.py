@@ -278,13 +278,24 @@ def test_a_lasting_fault_is_decided_by_latency_only_if_it_slows_one_of_the_two(d
         assert duel(topic_of(*pair, *third, fault=SLOW_LINK).deciding_rows, "a", "b").kind == kind
 
 
+def around_one_replica(name, worst_ms, others_ms, **at_worst_site):
+    others = crashes(name, [others_ms] * 6).query("site == 'a'").assign(site="b")
+    rows = pd.concat([crashes(name, [worst_ms] * 6, **at_worst_site), others]).drop(columns="crashed")
+    return rows.assign(nearest_replica=rows["site"])
+
+
+@pytest.mark.parametrize(("wait_ms", "kind"), [(1000, "win"), (5500, "trade-off")])
+def test_the_other_sites_give_no_win_to_a_protocol_that_waits_longer_at_the_worst_hit_one(wait_ms, kind):
+    pair = [
+        around_one_replica("a", 1000, 0, longest_wait_ms=wait_ms),
+        around_one_replica("b", 1000, 900, longest_wait_ms=1000),
+    ]
+    for third in ([], [around_one_replica("c", 1000, 400, longest_wait_ms=9000)]):
+        assert duel(topic_of(*pair, *third, fault=SLOW_LINK).deciding_rows, "a", "b").kind == kind
+
+
 @pytest.mark.parametrize(("worst_ms", "expected"), [(1000, ["a"]), (3000, ["b"])])
 def test_the_other_sites_decide_only_a_tie_at_the_worst_hit_one(worst_ms, expected):
-    def around_one_replica(name, worst_ms, others_ms):
-        others = crashes(name, [others_ms] * 6).query("site == 'a'").assign(site="b")
-        rows = pd.concat([crashes(name, [worst_ms] * 6), others]).drop(columns="crashed")
-        return rows.assign(nearest_replica=rows["site"])
-
     frames = [around_one_replica("a", worst_ms, 0), around_one_replica("b", 1000, 900)]
     assert winners(*frames, fault=SLOW_LINK) == expected
 
