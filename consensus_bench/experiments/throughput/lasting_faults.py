@@ -6,6 +6,7 @@ out and move to a replica that serves them. Neither costs much to simulate. Only
 
 from __future__ import annotations
 
+import math
 from typing import Final
 
 import msgspec
@@ -15,7 +16,7 @@ from consensus_bench.experiments.throughput.plan import MAX_SECONDS, Search, at_
 from consensus_bench.measure.metrics.latency import NS_PER_S
 from consensus_bench.measure.probes import Probe
 from consensus_bench.measure.run import LeadIn, Run
-from consensus_bench.simulation.faults.kinds import Fault
+from consensus_bench.simulation.faults.kinds import Fault, Flapping
 
 _ELECTIONS: Final = 5
 """The cluster idles for at least this many election timeouts."""
@@ -28,6 +29,15 @@ _SURVEY_OPERATIONS: Final = 400
 _RAMP_LATENCIES: Final = 3
 _MEASURED_LATENCIES: Final = 5
 """The shortest ramp-up and measurement, in multiples of the p95 latency under the light load."""
+_RAMP_PERIODS: Final = 2
+_MEASURED_PERIODS: Final = 4
+"""The same, in periods of a fault that repeats. A shorter run would show only the phase in which it happens to lie."""
+
+
+def period_of(fault: Fault) -> float:
+    """Return the seconds after which ``fault`` repeats, or 0."""
+    flapping_ns = fault.time_ns("period") if isinstance(fault, Flapping) else 0
+    return max(fault.time_ns("every"), flapping_ns) / NS_PER_S
 
 
 class SteadyState(msgspec.Struct, frozen=True):
@@ -49,10 +59,14 @@ class SteadyState(msgspec.Struct, frozen=True):
         return Run("capacity", search.entry.label, search.seed, rate, settings, 0)
 
     def lengthened(self, run: Run) -> Run:
-        """Give ``run`` a warm-up and a measurement that suit the latency under the faults."""
+        """Give ``run`` a warm-up and a measurement that suit the faults' period, and the latency under them."""
         latency_s = 0.0 if self.survey is None else self.survey.numbers.service.p95_ms / 1000
         measured_s = min(_MEASURED_LATENCIES * latency_s, MAX_SECONDS)
-        return replace(run, settings=at_least(run.settings, _RAMP_LATENCIES * latency_s, measured_s))
+        settings = at_least(run.settings, _RAMP_LATENCIES * latency_s, measured_s)
+        if period_s := max(map(period_of, self.search.faults)):
+            periods = math.ceil(round((settings.duration_s - settings.warmup_s) / period_s, 6))
+            settings = at_least(settings, _RAMP_PERIODS * period_s, max(periods, _MEASURED_PERIODS) * period_s)
+        return replace(run, settings=settings)
 
     def settled(self, run: Run) -> Run:
         """Return ``run`` with the faults, and with the time to settle before its load."""

@@ -7,6 +7,7 @@ import pytest
 from msgspec.structs import replace
 from searching import NEARBY, SLOW_CPU, planned, searched
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.study.shared_setup import SharedSetup
 from consensus_bench.experiments.throughput.lasting_faults import SteadyState
 from consensus_bench.experiments.throughput.prober import Prober
@@ -72,6 +73,40 @@ def test_so_have_a_slow_leader_and_replicas_without_one(protocol: str, send_us: 
     cluster = {"profile": {"base": "zero", "send_us": send_us}, "client_sites": NEARBY[:1]}
     found = searched(planned(protocols=[protocol], faults=["crash:us-west-2@0"], options=QUIET, **cluster))
     assert 0.8 < found.capacity.ops * messages * send_us / 1e6 < 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "successor", "messages"), [(1, 0, 7 / 3), (4, 1, 8 / 3)])
+def test_the_machine_that_takes_over_a_group_is_the_successor(seed: int, successor: int, messages: float) -> None:
+    """The clients' machine sends two messages for a write to a group that it leads, and otherwise three."""
+    cluster = {"profile": {"base": "zero", "send_us": 10_000}, "client_sites": NEARBY[:1], "seeds": [seed]}
+    options = {"*": QUIET["*"] | {"groups": 3}}
+    found = searched(
+        planned(protocols=["multi-paxos+groups"], faults=["pause:us-west-2@0"], options=options, **cluster)
+    )
+    assert found.successor == successor
+    assert 0.88 < found.capacity.ops * messages / 100 < 1
+
+
+@pytest.mark.slow
+def test_groups_that_keep_their_leaders_have_no_successor() -> None:
+    options = {"*": QUIET["*"] | {"groups": 3, "leaders": "one-site"}}
+    assert searched(planned(protocols=["raft+groups"], faults=["pause:us-west-2@0"], options=options)).successor is None
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@pytest.mark.parametrize("at", [0, 0.5, 0.9, 1.4])
+def test_the_maximum_under_a_repeating_fault_is_that_of_whole_periods(at: float) -> None:
+    """Half of the requests arrive during the fault, and cost the leader 2 ms instead of 1."""
+    cluster = {"client_sites": NEARBY[:1], "profile": {"base": "zero", "request_us": 1000}, "options": QUIET}
+    found = searched(planned(faults=[f"slow-cpu:leader@{at}+0.95,factor=2,every=1.9"], **cluster))
+    assert found.capacity.ops == pytest.approx(1000 / 1.5, rel=0.05)
+
+
+def test_a_period_as_long_as_the_probes_is_refused() -> None:
+    with pytest.raises(ConfigError, match="--duration"):
+        planned(faults=["flapping:us-west-2@0,period=60s"])
 
 
 @pytest.mark.slow
