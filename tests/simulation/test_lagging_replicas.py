@@ -143,6 +143,13 @@ def test_an_unreachable_follower_takes_no_capacity(protocol: str, fault: str) ->
     assert run(protocol, FAR, {"bandwidth_mbps": 38.4}, [fault], rate=100).median_ms < 50
 
 
+@pytest.mark.slow
+def test_mencius_commits_at_the_speed_of_a_slow_disk_that_it_does_not_suspect() -> None:
+    outcome = run("mencius", (0, 20, 20), slow_disks(2), rate=60, seconds=8.0)
+    assert outcome.ops == pytest.approx(39, rel=0.1)
+    assert outcome.queue_ms < 1000
+
+
 @all_protocols
 def test_a_paused_follower_takes_no_capacity_once_its_window_is_full(protocol: str) -> None:
     """The NIC carries 150 copies per second, and a window holds 11."""
