@@ -31,8 +31,8 @@ _COMPILING: Final = re.compile(r"^(?: +Compiling )?([\w./-]+)(?: v\d.*)?$", re.M
 """The line that ``cargo build`` or ``go build -v`` prints for each package."""
 _ENVIRONMENT: Final = {"GOWORK": "off", "CGO_ENABLED": "0", "CARGO_TERM_COLOR": "never"}
 _TOOLS: Final = {
-    "go": ("/usr/local/go/bin", "Go 1.26 or newer (https://go.dev/dl)"),
-    "cargo": ("~/.cargo/bin", "Rust (https://rustup.rs)"),
+    "go": ("/usr/local/go/bin", "Go 1.27 or newer (https://go.dev/dl)"),
+    "cargo": ("~/.cargo/bin", "Rust 1.100 or newer (https://rustup.rs)"),
 }
 
 

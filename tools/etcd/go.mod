@@ -1,9 +1,7 @@
 // Pins the current etcd release, which `make etcd` builds for the live runs.
 module etcd
 
-go 1.26.0
-
-require go.etcd.io/etcd/server/v3 v3.7.5 // indirect
+go 1.27
 
 require (
 	github.com/VividCortex/ewma v1.2.0 // indirect
@@ -54,6 +52,7 @@ require (
 	go.etcd.io/etcd/client/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/etcdctl/v3 v3.7.5 // indirect
 	go.etcd.io/etcd/pkg/v3 v3.7.5 // indirect
+	go.etcd.io/etcd/server/v3 v3.7.5 // indirect
 	go.etcd.io/raft/v3 v3.7.0 // indirect
 	go.opentelemetry.io/auto/sdk v1.2.1 // indirect
 	go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc v0.68.0 // indirect

@@ -1,7 +1,7 @@
 //! What a host replies. Each method adds the effect of the same name.
 
 use serde::Serialize;
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 /// A message to another node. `size` is in bytes, without the `payloads` that `body` contains.
 pub struct Packet<'a> {
@@ -20,7 +20,9 @@ pub struct Effects(Vec<Value>);
 impl Effects {
     /// If `synced`, the message waits until all earlier writes are durable.
     pub fn send(&mut self, p: Packet, synced: bool) {
-        let effect = json!(["send", p.to, p.kind, p.term, p.size, p.body, p.payloads, synced]);
+        let effect = json!([
+            "send", p.to, p.kind, p.term, p.size, p.body, p.payloads, synced
+        ]);
         self.0.push(effect);
     }
 

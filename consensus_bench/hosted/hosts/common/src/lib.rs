@@ -6,7 +6,7 @@ mod requests;
 use std::any::Any;
 use std::collections::HashMap;
 use std::io::{self, BufRead, Write};
-use std::panic::{catch_unwind, AssertUnwindSafe};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub use effects::{Effects, Packet};
 use requests::Request;

@@ -1,7 +1,7 @@
 //! The request loop, with a node that only counts its ticks.
 
-use host_common::{serve, Effects, Input, Node};
-use serde_json::{json, Value};
+use host_common::{Effects, Input, Node, serve};
+use serde_json::{Value, json};
 
 struct Counter(u64);
 

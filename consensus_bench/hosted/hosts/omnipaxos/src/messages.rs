@@ -4,12 +4,12 @@
 
 use host_common::Packet;
 use omnipaxos::ballot_leader_election::Ballot;
+use omnipaxos::messages::Message;
 use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
-use omnipaxos::messages::Message;
 use omnipaxos::storage::SnapshotType::{Complete, Delta};
 
-use crate::store::{round, Payload};
+use crate::store::{Payload, round};
 
 const FIELD_BYTES: usize = 8;
 

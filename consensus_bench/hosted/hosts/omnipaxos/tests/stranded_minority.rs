@@ -2,7 +2,7 @@
 
 mod cluster;
 
-use cluster::{boot, Add, Cluster};
+use cluster::{Add, Cluster, boot};
 use omnipaxos::storage::Storage;
 use omnipaxos_storage::memory_storage::MemoryStorage;
 

@@ -5,11 +5,11 @@
 
 use std::collections::VecDeque;
 
-use base64::prelude::{Engine, BASE64_STANDARD};
+use base64::prelude::{BASE64_STANDARD, Engine};
 use host_common::{Effects, Input, Node, Packet, Start};
 use protobuf::Message as _;
 use raft::prelude::{Config, Entry, Message, MessageType, RawNode, Ready};
-use raft::{SnapshotStatus, SoftState, StateRole, INVALID_ID};
+use raft::{INVALID_ID, SnapshotStatus, SoftState, StateRole};
 use serde::Deserialize;
 
 use crate::store::Store;
