@@ -102,7 +102,7 @@ def _imported(name: str, source: Source) -> Iterator[str]:
     ``import_module`` or ``__import__`` with a string literal."""
     try:
         tree = ast.parse(source.text)
-    except (SyntaxError, ValueError):  # importing the module will raise the same error
+    except SyntaxError, ValueError:  # importing the module will raise the same error
         return
     package = name.rpartition(".")[0] if source.folders is None else name
     for node in ast.walk(tree):

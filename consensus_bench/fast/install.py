@@ -16,7 +16,7 @@ from typing import Final
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.fast.loader import DISABLE, NAME, PACKAGE
 
-MYPY_SERIES: Final = "2.4"
+MYPY_SERIES: Final = "2.5"
 """The build uses mypyc's internals, so it is tied to the release series that the ``fast`` extra pins."""
 
 

@@ -110,7 +110,7 @@ def read_records(folder: Path) -> dict[str, Record]:
     """Return the records of the run in ``folder``, by the name of their file."""
     try:
         return msgspec.json.decode((folder / INDEX).read_bytes(), type=Index).files
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return {}
     except (OSError, ValueError, msgspec.MsgspecError) as error:
         raise ConfigError(f"{folder / INDEX}: cannot be read: {error}") from None

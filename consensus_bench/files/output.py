@@ -220,7 +220,7 @@ def _checksums(folder: Path) -> dict[str, list[str]]:
         return msgspec.json.decode((folder / CHECKSUMS).read_bytes(), type=_Checksums).sha256
     except FileNotFoundError:
         return {}
-    except (ValueError, msgspec.MsgspecError):
+    except ValueError, msgspec.MsgspecError:
         raise ConfigError(f"{folder / CHECKSUMS}: is not a list of checksums; move or delete it") from None
 
 

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 def path_exists(path: Path) -> bool:
     """Whether ``path`` exists. Raises ``OSError`` if that is unknown, as in a folder that the user may not enter.
 
-    From Python 3.14 on, ``Path.exists`` hides such errors.
+    ``Path.exists`` hides such errors.
     """
     try:
         path.stat()
-    except (FileNotFoundError, NotADirectoryError, ValueError):
+    except FileNotFoundError, NotADirectoryError, ValueError:
         return False
     return True
 

@@ -136,5 +136,5 @@ def _head(path: Path) -> bytes:
 def _has_keys(path: Path, *keys: str) -> bool:
     try:
         return set(keys) <= msgspec.json.decode(path.read_bytes(), type=dict[str, Any]).keys()
-    except (ValueError, msgspec.MsgspecError, RecursionError):
+    except ValueError, msgspec.MsgspecError, RecursionError:
         return False

@@ -39,6 +39,6 @@ def read_manifest(folder: Path) -> dict[str, Any] | None:
     """The manifest in ``folder`` in today's format, or None if there is none."""
     try:
         stored = msgspec.json.decode((folder / MANIFEST).read_bytes(), type=dict[str, Any])
-    except (OSError, ValueError, msgspec.MsgspecError):
+    except OSError, ValueError, msgspec.MsgspecError:
         return None
     return migrate_manifest(stored)

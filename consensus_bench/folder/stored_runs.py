@@ -4,22 +4,19 @@ from __future__ import annotations
 
 from multiprocessing import parent_process
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
 from consensus_bench.inputs.notices import warn_once
 
-R = TypeVar("R")
 
-
-def read_run(file: Path, kind: type[R]) -> R | None:
+def read_run[R](file: Path, kind: type[R]) -> R | None:
     """Return the result in ``file``, or None if it is missing or unreadable."""
     try:
         return msgspec.msgpack.decode(file.read_bytes(), type=kind)
     except FileNotFoundError:
         return None
-    except (msgspec.MsgspecError, ValueError):
+    except msgspec.MsgspecError, ValueError:
         warn_of_damage(file)
         return None
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import count
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -27,7 +27,6 @@ _POLLS: Final = 10
 _KEPT_LOG_BYTES: Final = 1 << 16
 _encode: Final = msgspec.json.Encoder().encode
 _EFFECTS: Final = msgspec.json.Decoder(list[wire.Effect])
-_T = TypeVar("_T")
 
 
 class HostFailed(Exception):
@@ -153,7 +152,7 @@ class Process:
                 raise HostError(f"host {self.name}: invalid description: {readable_error(error)}") from error
             raise HostError(str(error)) from error
 
-    def exchange(self, request: dict[str, Any], decoder: msgspec.json.Decoder[_T]) -> _T:
+    def exchange[T](self, request: dict[str, Any], decoder: msgspec.json.Decoder[T]) -> T:
         """Send ``request`` and return the reply."""
         with self._lock:
             if not self.close.alive:

@@ -35,6 +35,6 @@ def _quota() -> int | None:
         else:  # cgroup v1
             quota_us = int((_CGROUP / "cpu/cpu.cfs_quota_us").read_bytes())
             period_us = int((_CGROUP / "cpu/cpu.cfs_period_us").read_bytes())
-    except (OSError, ValueError):  # no container, or "max"
+    except OSError, ValueError:  # no container, or "max"
         return None
     return math.ceil(quota_us / period_us) if quota_us > 0 else None

@@ -10,7 +10,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, Generic, Protocol, Self, TypeAlias, TypeVar
+from typing import Any, Protocol, Self, TypeAlias
 
 import msgspec
 
@@ -42,8 +42,6 @@ class Task(Protocol):
         ...
 
 
-T = TypeVar("T", bound=Task)
-R = TypeVar("R")
 Simulator: TypeAlias = Callable[[Run, Callable[[], bool]], Outcome]
 """Executes a run, until its second argument returns true. Workers get it as a pickle."""
 
@@ -88,7 +86,7 @@ class Lab:
         """Return ``runs`` with their outcomes. A closed lab omits the unfinished ones."""
         return self.plan_runs(runs, in_order=in_order)()
 
-    def map(self, work: Callable[[Store, T], R], tasks: Sequence[T]) -> list[R]:
+    def map[T: Task, R](self, work: Callable[[Store, T], R], tasks: Sequence[T]) -> list[R]:
         """Return ``work(store, task)`` for each task. ``work`` is pickled, and simulates only through the store."""
         return self.plan(work, tasks).results()
 
@@ -103,7 +101,9 @@ class Lab:
 
         return wait
 
-    def plan(self, work: Callable[[Store, T], R], tasks: Sequence[T], *, in_order: bool = False) -> Batch[T, R]:
+    def plan[T: Task, R](
+        self, work: Callable[[Store, T], R], tasks: Sequence[T], *, in_order: bool = False
+    ) -> Batch[T, R]:
         """Like ``map``, but return at once. The tasks count as planned, and the stored ones as finished.
 
         Several workers start with the longest, which avoids a straggler at the end, unless they must go ``in_order``.
@@ -228,7 +228,7 @@ class Store:
             return msgspec.structs.replace(outcome, source=self._operations_file(run.key))
         return outcome
 
-    def result(self, key: str, kind: type[R], compute: Callable[[], R]) -> R | None:
+    def result[R](self, key: str, kind: type[R], compute: Callable[[], R]) -> R | None:
         """Like ``outcome``, for a simulation that is no ``Run``. ``key`` must cover all inputs of ``compute``."""
         found = self._recalled(key, kind)
         if found is not None:
@@ -262,14 +262,14 @@ class Store:
             np.save(writer, outcome.operations.array)
         return msgspec.structs.replace(outcome, source=True)
 
-    def _recalled(self, key: str, kind: type[R]) -> R | None:
+    def _recalled[R](self, key: str, kind: type[R]) -> R | None:
         found = read_run(self.file(key), kind) if self.path else None
         if isinstance(found, Outcome) and found.source:
             import numpy as np
 
             try:
                 np.load(self._operations_file(key))
-            except (ValueError, EOFError, FileNotFoundError):
+            except ValueError, EOFError, FileNotFoundError:
                 warn_of_damage(self._operations_file(key))
                 return None
         return found
@@ -278,7 +278,7 @@ class Store:
         return self.file(key).with_suffix(".npy")
 
 
-class Batch(Generic[T, R]):
+class Batch[T: Task, R]:
     """Tasks that a lab has planned."""
 
     def __init__(self, lab: Lab, calls: list[Call]) -> None:

@@ -16,7 +16,7 @@ from contextvars import ContextVar
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 import msgspec
 
@@ -54,8 +54,6 @@ _STORE_FILES: Final = ("*.msgpack", "*.npy", "*.new")
 _FILES: Final = (*_STORE_FILES, _CLAIM)
 _reporting: Final[ContextVar[list[OutputFolder] | None]] = ContextVar("reporting", default=None)
 """Inside ``resuming_reports``, the folders that were used."""
-R = TypeVar("R")
-R_contra = TypeVar("R_contra", contravariant=True)
 
 
 class Job(NamedTuple):
@@ -105,7 +103,7 @@ def run_scenario(
     return conduct(partial(experiment, setup), folder, workers, progress, notify, folder.draft).outcome
 
 
-def conduct(
+def conduct[R](
     experiment: Callable[[Lab], R],
     folder: Folder[R],
     workers: Workers,
@@ -165,7 +163,7 @@ class RunFolder(NamedTuple):
         return RunOutcome(self.path, violations, self.manifest["undecided"], self.manifest["runs"], self.reused)
 
 
-class Folder(Protocol[R_contra]):
+class Folder[R](Protocol):
     """Where an experiment keeps its runs, and what it returns."""
 
     @property
@@ -179,7 +177,7 @@ class Folder(Protocol[R_contra]):
         """Lock the folder and yield its store. Raises ``ConfigError`` if it is in use, or holds anything else."""
         ...
 
-    def finish(self, results: R_contra, lab: Lab) -> None:
+    def finish(self, results: R, lab: Lab) -> None:
         """Write the ``results`` and the manifest. They are partial if the lab is closed."""
         ...
 
@@ -367,7 +365,7 @@ class OutputFolder:
 def _claim(folder: Path) -> Claim | None:
     try:
         return msgspec.json.decode((folder / FOLDER / _CLAIM).read_bytes(), type=Claim)
-    except (FileNotFoundError, NotADirectoryError, msgspec.MsgspecError):
+    except FileNotFoundError, NotADirectoryError, msgspec.MsgspecError:
         return None
 
 

@@ -15,13 +15,11 @@ from contextlib import contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from functools import lru_cache
 from types import ModuleType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
 from consensus_bench.lab.collector import collect_rarely
-
-T = TypeVar("T")
 
 
 class WorkerDied(ConfigError):
@@ -85,7 +83,7 @@ def _take_idle_pool(jobs: int, tasks: int) -> _Pool | None:
 
 
 @contextmanager
-def submitted(
+def submitted[T](
     function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int
 ) -> Iterator[tuple[list[Future[T]], Callable[[], None]]]:
     """Start ``function(*task)`` for each task. Yield the futures, and a function that makes ``cancelled`` true."""
@@ -95,7 +93,7 @@ def submitted(
 
 
 @contextmanager
-def open_pool(
+def open_pool[T](
     function: Callable[..., T], tasks: Sequence[tuple[Any, ...]], jobs: int
 ) -> Iterator[tuple[Callable[[Iterable[tuple[Any, ...]]], list[Future[T]]], Callable[[], None]]]:
     """Like ``submitted``, but yield a function that submits ``tasks``, and later more of their like.
@@ -139,13 +137,13 @@ def _has_succeeded(future: Future[Any]) -> bool:
     return future.done() and not future.cancelled() and future.exception() is None
 
 
-def in_order(function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int) -> Generator[T, None, None]:
+def in_order[T](function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int) -> Generator[T]:
     """Yield the results of ``function(*task)`` in task order."""
     with submitted(function, work, jobs) as (futures, _):
         yield from (future.result() for future in futures)
 
 
-def in_processes(function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int) -> Generator[T, None, None]:
+def in_processes[T](function: Callable[..., T], work: Iterable[tuple[Any, ...]], jobs: int) -> Generator[T]:
     """Like ``in_order``, but Ctrl-C only cancels the tasks that have not started. The others' results still follow."""
     with submitted(function, work, jobs) as (pending, stop):
         while pending:

@@ -123,7 +123,7 @@ def _git() -> tuple[str | None, bool | None]:
     try:
         git("ls-files", "--error-unmatch", "__init__.py")  # fails inside another project's repository
         return git("rev-parse", "HEAD"), bool(git("status", "--porcelain", "--", "..", ":!../results"))
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return None, None
 
 

@@ -64,7 +64,7 @@ def _saved_spec(process: object, name: str) -> str:
     writer = _SourceWriter()
     try:
         call = writer.expression(process)
-    except (ValueError, OSError, SyntaxError, RecursionError):  # it has no source, or uses a value without one
+    except ValueError, OSError, SyntaxError, RecursionError:  # it has no source, or uses a value without one
         return ""
     wrapper: Any = ast.parse(f"def {name}(_sim): yield from {call}(_sim)").body[0]
     wrapper.body[:0] = [*writer.definitions, *ast.parse("\n".join(writer.assignments)).body]

@@ -102,7 +102,7 @@ def started(build: Callable[[], World]) -> World | Outcome:
     """Return the new world, or the outcome of a run whose protocol raises an exception in its constructor."""
     try:
         return build()
-    except (ConfigError, MemoryError):
+    except ConfigError, MemoryError:
         raise
     except Exception as error:
         return msgspec.structs.replace(_failed(error, 0), source=Operations.from_columns())

@@ -35,7 +35,7 @@ def checksum_in_place_of_copy(name: str, folder: str) -> str:
     """Return the SHA-256 of an input that was too large to be copied, or ""."""
     try:
         return Path(f"{_copy(name, folder)}.sha256").read_text(encoding="utf-8")[:64]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

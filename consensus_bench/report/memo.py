@@ -10,10 +10,8 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from copy import copy
 from functools import wraps
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 _values: Final[ContextVar[dict[Hashable, Any] | None]] = ContextVar("remembered_values", default=None)
 
 
@@ -29,27 +27,27 @@ def remembering() -> Iterator[dict[Hashable, Any]]:
         _values.reset(token)
 
 
-def shared(function: Callable[_P, _T]) -> Callable[_P, _T]:
+def shared[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function that opens a folder. Within a block, all callers get one reader, and so its tables."""
 
     @wraps(function)
-    def call(*arguments: _P.args, **keywords: _P.kwargs) -> _T:
+    def call(*arguments: P.args, **keywords: P.kwargs) -> T:
         key = (function, arguments, tuple(keywords.items()))
         with remembering() as values:
             if key not in values:
                 values[key] = function(*arguments, **keywords)
-            value: _T = values[key]
+            value: T = values[key]
             return value
 
     return call
 
 
-def remembered(function: Callable[_P, _T]) -> Callable[_P, _T]:
+def remembered[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function of a folder's reader and other hashable arguments. Each call returns its own shallow copy."""
     once = shared(function)
 
     @wraps(function)
-    def call(*arguments: _P.args, **keywords: _P.kwargs) -> _T:
+    def call(*arguments: P.args, **keywords: P.kwargs) -> T:
         return copy(once(*arguments, **keywords))
 
     return call

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated, Any, Final, Literal, TypeAlias, TypeVar
+from typing import Annotated, Any, Final, Literal, TypeAlias
 
 import msgspec
 
@@ -19,7 +19,6 @@ SHIPPED: Final = Path(__file__).parent / "published"
 Kind: TypeAlias = Literal["compare", "failover", "elections"]
 Text: TypeAlias = Annotated[str, msgspec.Meta(min_length=1)]
 Fraction: TypeAlias = Annotated[float, msgspec.Meta(ge=0, le=1)]
-S = TypeVar("S", bound=msgspec.Struct)
 
 _STATISTICS: Final = ("mean", "p50", "p90", "p95", "p99", "p999")
 MEASURES: Final[dict[Kind, dict[str, str]]] = {
@@ -155,7 +154,7 @@ def read_experiment(path: Path) -> Experiment:
     return msgspec.structs.replace(experiment, cases=tuple(cases.values()))
 
 
-def convert(table: Any, kind: type[S]) -> S:
+def convert[S: msgspec.Struct](table: Any, kind: type[S]) -> S:
     """Convert a TOML table to ``kind``, rejecting unknown keys."""
     known = [field.encode_name for field in msgspec.structs.fields(kind)]
     if isinstance(table, dict):

@@ -97,7 +97,7 @@ def option_table(options_type: type[Options]) -> dict[str, Any]:
 def _attribute_docstrings(kind: type) -> dict[str, str]:
     try:
         body = ast.parse(textwrap.dedent(inspect.getsource(kind))).body[0]
-    except (OSError, TypeError):  # the source is unavailable
+    except OSError, TypeError:  # the source is unavailable
         return {}
     assert isinstance(body, ast.ClassDef)
     texts = {}

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Mapping
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -21,8 +21,6 @@ from consensus_bench.scenario.resolve import Outline, Setup, outline_of, prepare
 from consensus_bench.scenario.run_lengths import chosen_lengths, operations_for_limits, samples_for_quiet_sites
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.parsing import fault_line
-
-_S = TypeVar("_S", bound=Scenario)
 
 RATES: Final = (400.0, 100.0, 25.0, 6.0, 1.5, 0.4)
 """Few steps, so that a small change of the machines or values seldom changes the rate."""
@@ -49,12 +47,12 @@ def set_up(kind: type[Scenario], given: Given, where: str = "") -> Setup:
         raise
 
 
-def completed(kind: type[_S], given: Given, where: str = "") -> _S:
+def completed[S: Scenario](kind: type[S], given: Given, where: str = "") -> S:
     """Return the scenario that a command runs with the ``given`` settings, before it is resolved."""
     return _completed(kind, given, where)[0]
 
 
-def _completed(kind: type[_S], given: Given, where: str) -> tuple[_S, Outline]:
+def _completed[S: Scenario](kind: type[S], given: Given, where: str) -> tuple[S, Outline]:
     stated = kind.with_implied(given.settings)
     draft = kind.of(stated, where)
     outline = outline_of(draft, where)

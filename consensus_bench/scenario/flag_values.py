@@ -52,7 +52,7 @@ def range_ms(name: str, value: str | Iterable[float]) -> tuple[float, float]:
     """Parse ``LOW,HIGH`` or a pair of numbers."""
     try:
         low, high = map(float, value.split(",") if isinstance(value, str) else value)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise ConfigError(f"{name} {value}: expected LOW,HIGH in ms, such as 150,300") from None
     return low, high
 

@@ -73,7 +73,7 @@ def ancestors(protocol: type[Replica]) -> Iterator[tuple[str, type[Replica]]]:
     These are its base classes and those of its groups' protocol. A class that only inherits a name is not the protocol
     of that name. A preset consists of its options, so it is also the ancestor of any class that uses them.
     """
-    member = getattr(protocol, "member_type", protocol)
+    member: type[Replica] = getattr(protocol, "member_type", protocol)
     for base in dict.fromkeys((*protocol.__mro__, *member.__mro__)):
         if issubclass(base, Replica) and "name" in vars(base):
             yield base.name.removesuffix("-core"), base

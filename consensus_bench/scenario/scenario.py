@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable, Collection, Mapping
 from functools import cache
 from statistics import fmean
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Literal, Self, TypeAlias, TypeVar, get_type_hints
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Literal, Self, TypeAlias, get_type_hints
 
 import msgspec
 from msgspec.structs import replace
@@ -431,8 +431,6 @@ def _check_levels(name: str, levels: Levels, low: float, high: float) -> None:
         raise ConfigError(f"{name} = {list(levels)}: the levels must be strictly increasing")
 
 
-S = TypeVar("S", bound=Scenario)
-
 type_hints = cache(get_type_hints)
 """A cached ``get_type_hints``. A study calls it for every combination of settings."""
 
@@ -445,7 +443,7 @@ def make_scenario(data: Mapping[str, Any], where: str = "") -> Scenario:
     return make_scenario_of(Scenario, data, where)
 
 
-def make_scenario_of(kind: type[S], data: Mapping[str, Any], where: str = "") -> S:
+def make_scenario_of[S: Scenario](kind: type[S], data: Mapping[str, Any], where: str = "") -> S:
     """Like ``make_scenario``, for a subclass of ``Scenario``."""
     return kind.of(kind.stored(data), where)
 

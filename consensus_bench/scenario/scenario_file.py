@@ -46,7 +46,7 @@ _EDITED: Final = f"[{RESOLVED}] has been edited; state your settings at the top 
 
 def saved_text(scenario: Scenario) -> str:
     """Return the file that repeats the resolved ``scenario``."""
-    kind = {} if type(scenario) is Scenario else {"kind": scenario.command}
+    kind: dict[str, Any] = {} if type(scenario) is Scenario else {"kind": scenario.command}
     resolved = kind | scenario.identity()
     if scenario.given is None:
         return scenario_toml(resolved)
@@ -185,7 +185,7 @@ def _manifest_beside(path: Path) -> Mapping[str, Any]:
     """The manifest of the run that saved the scenario ``path``. It is empty if there is none, or it is damaged."""
     try:
         manifest = json.loads(path.with_name("manifest.json").read_bytes())
-    except (OSError, ValueError, RecursionError):
+    except OSError, ValueError, RecursionError:
         return {}
     return manifest if isinstance(manifest, dict) and path.name == "scenario.toml" else {}
 

@@ -110,7 +110,7 @@ class GraphOrder:
         def committed(replica: ReplicaId, position: Any, command: Command, decision: Any = None) -> None:
             try:
                 leader, number = (0, position) if is_log else position  # a log has a single leader's instances
-            except (TypeError, ValueError):
+            except TypeError, ValueError:
                 raise ProtocolBug(f"a position of a graph must be a pair (replica, number), not {position!r}") from None
 
             known = columns[leader].get(number)

@@ -34,7 +34,6 @@ def _wheel(target: Path) -> None:
     build = [sys.executable, "-m", "hatchling", "build", "-d", str(target), "-t"]
     subprocess.run([*build, "sdist"], cwd=ROOT, check=True, capture_output=True)
     with tarfile.open(next(target.glob("*.tar.gz"))) as sdist:
-        sdist.extraction_filter = getattr(tarfile, "data_filter", None)  # Python before 3.11.4 has no filters
         sdist.extractall(target / "sources")
     subprocess.run([*build, "wheel"], cwd=next((target / "sources").iterdir()), check=True, capture_output=True)
     with ZipFile(next(target.glob("*.whl"))) as wheel:

@@ -14,16 +14,15 @@ import sys
 from collections.abc import Callable, Iterable
 from itertools import chain
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
 FILE = Path(__file__).with_name("seeds.json")
 UPDATE = "UPDATE_STORED_SEEDS"
-T = TypeVar("T")
 
 
-def first_hit(key: str, attempt: Callable[[Any], T | None], candidates: Iterable[Any]) -> T:
+def first_hit[T](key: str, attempt: Callable[[Any], T | None], candidates: Iterable[Any]) -> T:
     """Return the first result of ``attempt(seed)`` that is not None, starting with the seed stored under ``key``."""
     stored = json.loads(FILE.read_text(encoding="utf-8"))
     for seed in chain([stored[key]] if key in stored else [], candidates):

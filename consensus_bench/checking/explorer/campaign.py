@@ -187,7 +187,7 @@ def _walk(campaign: Campaign, search: Search, plan: Plan) -> Report:
 Work = list[tuple[Campaign, Plan, range]]
 
 
-def _in_this_process(work: Work, search: Search) -> Generator[Report, None, None]:
+def _in_this_process(work: Work, search: Search) -> Generator[Report]:
     for number, task in enumerate(work):
         report = _batch(*task, search=search if number == 0 else None)
         yield report

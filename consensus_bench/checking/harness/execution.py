@@ -210,7 +210,7 @@ class Execution(Observer):
         try:
             self._dispatch(kind, replica, argument)
             self._check_acknowledged()
-        except (NotEnabled, ConfigError):
+        except NotEnabled, ConfigError:
             raise
         except AssertionError as error:
             self._note_violation(OWN_INVARIANTS, str(error) or "an assertion of the protocol fails", position_of(error))
@@ -219,6 +219,7 @@ class Execution(Observer):
         except Exception as error:  # any exception in protocol code is a violation
             self._note_violation(NO_EXCEPTION, f"{type(error).__name__}: {error}")
         self._number_packets()
+        effects: dict[str, Any] = {field: tuple(found) for field, found in self._effects.items()}
         step = TraceStep(
             number=len(self.steps) + 1,
             kind=kind,
@@ -227,7 +228,7 @@ class Execution(Observer):
             own=own,
             durable=durable,
             clock_ns=clock_ns,
-            **(_argument_field(kind, argument) | {field: tuple(found) for field, found in self._effects.items()}),
+            **(_argument_field(kind, argument) | effects),
         )
         if self._record_trace:
             step = self._with_state(step, duplicate)

@@ -140,7 +140,7 @@ def draw_faults(
         down -= 1
     faults += [Crash(target=f"any {down}", at=end)] if down else []
     all_restart = all(fault.duration for fault in faults if isinstance(fault, Crash))
-    damage: list[Fault] = []
+    damage: list[Any] = []
     if protocol.repairs_disks and all_restart and tolerated:  # repair needs redundancy
         damage = _damage(plain_stream(seed, "soak", f"damage{variant or ''}"), sites, timing, faults)
     if changes_members(protocol) and all_restart and not damage:

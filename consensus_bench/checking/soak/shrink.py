@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from itertools import combinations
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -20,7 +20,6 @@ from consensus_bench.simulation.faults.kinds import ClockDrift
 MAX_RUNS: Final = 600
 """The maximum number of attempts; shrinking then returns the best result so far."""
 _SHORTEST_S: Final = 0.5
-T = TypeVar("T")
 
 
 class _Budget:
@@ -54,7 +53,7 @@ def shrink(scenario: Scenario, fails: Callable[[Scenario], bool], most_runs: int
     return scenario
 
 
-def smallest(items: tuple[T, ...], fails: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
+def smallest[T](items: tuple[T, ...], fails: Callable[[tuple[T, ...]], bool]) -> tuple[T, ...]:
     """Return a subsequence of ``items`` that still ``fails`` and from which no single item can be removed."""
 
     def without(subset: Sequence[T], start: int, end: int) -> Sequence[T] | None:

@@ -89,8 +89,7 @@ _TYPE_AND_F: Final = re.compile(r"[ \t]+:(?:invoke|ok|fail|info)[ \t]+:")
 _PREFIXED: Final = rf"(?![ \t]*\S+{_TYPE_AND_F.pattern})"
 _NEW_RUN: Final = "Relative time begins now"  # Jepsen logs this once per run
 
-# An atomic group, because Python 3.11.2 matches the equivalent (?:...)*+ wrongly.
-_BEFORE_MAP: Final = re.compile(_NO_COMMENT + r'(?>(?:[^\n{]|\{(?![\s:"]))*)(?=\{)')
+_BEFORE_MAP: Final = re.compile(_NO_COMMENT + r'(?:[^\n{]|\{(?![\s:"]))*+(?=\{)')
 _END_OF_LINE: Final = re.compile(r"[ \t,\])]*(?:\n|\Z)")
 
 _SPACE: Final = re.compile(r"(?:[\s,]|;[^\n]*)*")

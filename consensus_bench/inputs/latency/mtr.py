@@ -70,5 +70,5 @@ def _json_hops(text: str) -> Iterable[_Hop]:
         try:
             report = json_value(text, start.start())[0]["report"]
             yield text.count("\n", 0, start.start()) + 1, str(report["mtr"]["dst"]), dict(report["hubs"][-1])
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             continue  # an interrupted run

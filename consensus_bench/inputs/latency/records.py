@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -11,7 +11,6 @@ from consensus_bench.files.input_records import place_of, recorded_values
 from consensus_bench.topology.matrix import MAX_DENSE_SITES, SparseRow, Topology, measured_columns
 from consensus_bench.topology.table_format import TableFormat
 
-_T = TypeVar("_T", bound=Topology)
 _NOT_RECORDED: Final = ("values", "path", "zone_rtt_ms", "table", "kept_warnings")
 
 
@@ -22,7 +21,7 @@ def table_values(topology: Topology) -> dict[str, Any]:
     return {key: value for key, value in fields.items() if key not in _NOT_RECORDED} | {"ms": matrices}
 
 
-def recorded_table(name: str, given: TableFormat, kind: type[_T]) -> _T:
+def recorded_table[T: Topology](name: str, given: TableFormat, kind: type[T]) -> T:
     """The inverse of ``table_values``, for a setting that stands for a record."""
     values = recorded_values(name, given.given())
     try:

@@ -89,7 +89,7 @@ def float_or_nan(given: Any) -> float:
     """Convert ``given`` to a float. What is no number gives NaN, which fails every check of a range."""
     try:
         return float(given)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return math.nan
 
 

@@ -114,7 +114,7 @@ class Gateway:
 def _failure(status: int, body: bytes) -> RequestFailed:
     try:
         error = msgspec.json.decode(body, type=_ErrorBody)
-    except (msgspec.MsgspecError, UnicodeError):
+    except msgspec.MsgspecError, UnicodeError:
         return RequestFailed(f"HTTP status {status}")
     return RequestFailed(" ".join(error.message.split())[:200], error.code)
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.measure.metrics.definition import TIME, Metric, samples_needed
@@ -29,8 +29,6 @@ if TYPE_CHECKING:
 
 OPERATION_KINDS: Final = ("read", "write")
 """Each is a prefix of metric names. Where a function takes or returns a kind, "" stands for all operations."""
-
-_T = TypeVar("_T")
 
 
 def prefixed(kind: str, name: str) -> str:
@@ -78,7 +76,7 @@ def kinds_in(operations: Operations) -> tuple[str, ...]:
     return tuple(kind for kind in OPERATION_KINDS if is_present[kind])
 
 
-def for_each_kind(kinds: Collection[str], compute: Callable[[str], _T]) -> dict[str, _T]:
+def for_each_kind[T](kinds: Collection[str], compute: Callable[[str], T]) -> dict[str, T]:
     """Compute a value for all operations and for each of ``kinds``. A single kind needs no computation of its own."""
     whole = compute("")
     return {"": whole} | {kind: compute(kind) if len(kinds) > 1 else whole for kind in kinds}

@@ -176,7 +176,7 @@ def crossing(places: Sequence[float], runs: Sequence[Sequence[float]]) -> Interv
     if len(sign_changes) != 1:
         return None
 
-    index = sign_changes[0]
+    index = int(sign_changes[0])
     before = places[index]
     after = places[index + 1]
     root = float(before + (after - before) * means[index] / (means[index] - means[index + 1]))

@@ -232,7 +232,7 @@ def _later_arrivals_wait_longer(operations: Operations, window: Window) -> bool:
     """
     import numpy as np
 
-    times = np.linspace(window.start_ns, window.end_ns, 5, dtype=np.int64)
+    times = np.linspace(window.start_ns, window.end_ns, 5, dtype=np.int64).tolist()
     quarters = [operations.measured(Window(start_ns, end_ns)) for start_ns, end_ns in pairwise(times[:-1])]
     if not all(map(len, quarters)):
         return False

@@ -160,7 +160,7 @@ def _steady_window(
 
     if window.end_ns - earliest_ns < MIN_STEADY_NS:  # as in most trials that end soon after the recovery
         return None
-    by_site = [operations.at_site(site) for site in np.unique(operations.site)]
+    by_site = [operations.at_site(site) for site in np.unique(operations.site).tolist()]
     start_ns = max([earliest_ns, *(_recovery_ns(rows, window, fault_ns) for rows in by_site)])
     if drains:
         start_ns = max([start_ns, *(drained_ns(rows, Window(start_ns, window.end_ns)) for rows in by_site)])
@@ -239,7 +239,7 @@ def _gaps(operations: Operations, window: Window, fault_ns: int) -> _Gaps:
     begin, end = trial_gaps(operations, window, fault_ns)
     length = (end - begin)[end > fault_ns]
     # A site that has only become slower may have its longest gap last by chance.
-    stands_out = length.max(initial=0) > min(DELAYED_NS, 2 * length[:-1].max(initial=0))
+    stands_out = length.max(initial=0) > min(DELAYED_NS, 2 * int(length[:-1].max(initial=0)))
     return _Gaps(
         int(length.max(initial=0)) / NS_PER_MS,
         int((np.minimum(end, fault_ns) - begin).max(initial=0)) / NS_PER_MS,

@@ -50,6 +50,6 @@ def read_scenes(folder: Path) -> StoredScenes | None:
     try:
         stored = migrate_scenes(msgspec.json.decode((folder / _SCENES_FILE).read_bytes(), type=dict[str, Any]))
         found = msgspec.convert(stored, StoredScenes, str_keys=True)
-    except (OSError, LookupError, TypeError, ValueError, AttributeError, RecursionError, msgspec.MsgspecError):
+    except OSError, LookupError, TypeError, ValueError, AttributeError, RecursionError, msgspec.MsgspecError:
         return None
     return found if (found.format, found.run) == (SCENES_FORMAT, _identity(folder)) else None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from operator import eq
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 from consensus_bench.report.frames import Frame
 
@@ -12,7 +12,6 @@ Point: TypeAlias = tuple[Any, ...]
 """A value for each setting that identifies a combination."""
 LOAD_SETTINGS: Final = ("rate", "clients", "workload.rate", "workload.clients")
 TIMING_SETTINGS: Final = ("duration", "warmup")
-_T = TypeVar("_T")
 
 
 def is_number(value: Any) -> bool:
@@ -69,7 +68,7 @@ def chart_axis(points: Collection[Point], preferred: int) -> int:
     return preferred if preferred in numeric else max(numeric, key=lambda axis: len(values[axis]), default=preferred)
 
 
-def evenly(items: Sequence[_T], most: int) -> list[_T]:
+def evenly[T](items: Sequence[T], most: int) -> list[T]:
     """Choose at most ``most`` evenly spaced items: the first and the last among them, or else the middle one."""
     if most == 1:
         return [items[len(items) // 2]]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
-from typing import Any, Final, Generic, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -37,10 +37,9 @@ from consensus_bench.simulation.faults.kinds import (
 from consensus_bench.simulation.faults.machine import FaultyMachine
 
 Undo: TypeAlias = Callable[[], None]
-F = TypeVar("F", bound=Fault)
 
 
-class Injection(msgspec.Struct, Generic[F]):
+class Injection[F: Fault](msgspec.Struct):
     """A fault applied to one machine, with its end time and its random stream."""
 
     world: FaultFreeWorld

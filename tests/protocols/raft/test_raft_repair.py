@@ -442,7 +442,7 @@ def test_a_faulty_repair_loses_acknowledged_entries(name: str) -> None:
     def fails(damage: list[str]) -> bool:
         try:
             return not resumes_service(damaged(f"{mutants.__file__}:{name}", damage))
-        except (PropertyViolated, AssertionError):
+        except PropertyViolated, AssertionError:
             return True
 
     assert any(fails(damage) for damage in DAMAGES.values())
