@@ -208,6 +208,18 @@ def test_a_build_whose_import_fails_halfway_is_replaced_by_simpy() -> None:
     assert (done.returncode, done.stdout) == (0, python("-c", CLI, "list", pure=True))
 
 
+def test_a_traceback_through_compiled_code_is_formatted_without_a_warning() -> None:
+    script = """
+import traceback
+from consensus_bench.contract.values import wire_bytes
+try:
+    wire_bytes(None)
+except Exception:
+    print(traceback.format_exc())
+"""
+    assert "values.py" in python("-W", "error", "-c", script)
+
+
 def test_version_names_the_engine() -> None:
     assert "compiled" in python("-c", CLI, "--version")
     assert "simpy" in python("-c", CLI, "--version", pure=True)
