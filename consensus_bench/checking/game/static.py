@@ -14,7 +14,6 @@ import sys
 import tarfile
 from importlib.metadata import distribution
 from importlib.resources import files
-from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
@@ -43,7 +42,7 @@ def _build(out: Path) -> None:
     with TemporaryDirectory() as name:
         downloads = Path(name)
         _run(npm, "pack", "--ignore-scripts", "--pack-destination", name, _PYODIDE)
-        _run(*_pip(), "download", "--no-deps", "--dest", name, *_PLATFORM, *_WHEELS)
+        _run(sys.executable, "-m", "pip", "download", "--no-deps", "--dest", name, *_PLATFORM, *_WHEELS)
         for file in downloads.iterdir():
             if hashlib.sha256(file.read_bytes()).hexdigest() not in (_PYODIDE_SHA256, *_WHEELS.values()):
                 raise ConfigError(f"the download {file.name} does not have its pinned SHA-256 hash")
@@ -58,11 +57,6 @@ def _build(out: Path) -> None:
                 (out / each).write_bytes(member.read())
     _write_sources(out / "sources.zip")
     _write_page(out, [wheel.name for wheel in wheels])
-
-
-def _pip() -> list[str]:
-    """Return the command that runs pip. An environment that uv made has no pip of its own."""
-    return [sys.executable, "-m", "pip"] if find_spec("pip") else ["uv", "tool", "run", "pip"]
 
 
 def _run(*command: str) -> None:
