@@ -36,8 +36,7 @@ def trial_rows(setup: Setup, trial: Run, lab: Lab) -> tuple[list[Row], Finished]
     size = len(setup.sites)
     of_trial = (entry.tolerates(size), election_spread_ms([asdict(entry.all_options(size))]))
     latencies = _latencies_by_site(trial, outcome.impact, setup.scenario.shares)
-    site = FAILOVER.index("site")
-    return [(*row, *of_trial, *latencies[row[site]]) for row in rows_of_trial(trial, outcome.impact)], finished
+    return [(*row, *of_trial, *latencies[row.site]) for row in rows_of_trial(trial, outcome.impact)], finished
 
 
 def _latencies_by_site(trial: Run, cost: FaultImpact, shares: Mapping[str, float]) -> dict[str, list[float | None]]:

@@ -1,11 +1,11 @@
-"""Declares how a result column is compared with a limit or with an earlier run."""
+"""Declares a result column: its type, its label, and how it is compared with a limit or with an earlier run."""
 
 from __future__ import annotations
 
 import math
 import re
 from collections.abc import Mapping
-from typing import Any, Literal, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple, get_args, get_origin, get_type_hints
 
 
 class Metric(NamedTuple):
@@ -23,6 +23,33 @@ TIME = Metric("ms", "lower")
 TIME_UNTIL = Metric("ms", "lower", empty_is_unbounded=True)
 RATE = Metric("ops/s", "higher")
 FAILURES = Metric("", "lower")
+
+
+class Column(NamedTuple):
+    """What a field of a table's row means: ``detect_ms: Annotated[float | None, Column(TIME, "first reaction")]``."""
+
+    metric: Metric | None = None
+    """With one, ``--limit`` and ``diff`` take the column."""
+    label: str = ""
+    """With one, the column is summarized in the report, ``results.csv`` and ``scores``, also of a study."""
+    is_event: bool = False
+    """Whether the report reads an empty cell as "never"."""
+    cell: type = float
+    """The type of a cell that is not empty. ``columns_of`` takes it from the field."""
+
+
+def columns_of(row: type) -> dict[str, Column]:
+    """Return the declaration of each field of ``row``, in the order of its table."""
+    found = {}
+    for name, hint in get_type_hints(row, include_extras=True).items():
+        cells, column = get_args(hint) if get_origin(hint) is Annotated else (hint, Column())
+        found[name] = column._replace(cell=next(iter(get_args(cells)), cells))
+    return found
+
+
+def metrics_in(columns: Mapping[str, Column]) -> dict[str, Metric]:
+    """Select the columns that ``--limit`` and ``diff`` take."""
+    return {name: column.metric for name, column in columns.items() if column.metric}
 
 
 def samples_needed(name: str) -> int:
