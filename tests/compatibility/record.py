@@ -83,11 +83,13 @@ def record_study_plan(name):
     from consensus_bench.experiments.study import store
     from consensus_bench.experiments.study.spec import prepare_study
     from consensus_bench.folder.study import PLAN_FILE
+    from consensus_bench.scenario.scenario_file import read_given
 
     with tarfile.open(HERE / f"{name}.tar.xz") as archive:
-        scenario = tomllib.load(archive.extractfile("study/scenario.toml"))
+        archive.extract("study/scenario.toml")
+    given = read_given(Path("study/scenario.toml"))
     Path(PLAN_FILE).parent.mkdir(exist_ok=True)
-    store.write_plan(prepare_study(scenario), Path())
+    store.write_plan(prepare_study(given.values, resolved=given.resolved), Path())
     shutil.copy(PLAN_FILE, HERE / f"{name}.plan.msgpack")
 
 

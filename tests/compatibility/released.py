@@ -13,7 +13,7 @@ from consensus_bench.cli import group
 HERE = Path(__file__).parent
 RELEASES = (
     "e1476ae", "7157d31", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0",
-    "0.12.0", "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0",
+    "0.12.0", "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0",
 )  # fmt: skip
 """Oldest first. The first two share the version 0.1.0."""
 UNVERSIONED = RELEASES[:2]

@@ -20,7 +20,7 @@ from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.profile_tables import parse_profile
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import Scenario
-from consensus_bench.scenario.scenario_file import load_scenario, read_toml
+from consensus_bench.scenario.scenario_file import load_scenario, read_given, read_toml
 from consensus_bench.scenario.throughput import Throughput
 
 KINDS = {"compare": Scenario, "failover": Failover, "throughput": Throughput}
@@ -103,6 +103,7 @@ def test_a_fault_keeps_its_meaning_and_only_an_earlier_method_gets_a_line(releas
 def test_elections_keep_their_options(release, tmp_path):
     path = unpack(release, "elections/scenario.toml", tmp_path)
     stored = tomllib.loads(path.read_text())
+    stored = stored.get("resolved", stored)  # since 0.18.0
     trial = prepare_elections(read_scenario(path).settings(Elections, {})).trial
     assert [trial.protocol] == stored["protocols"]
     assert plain(trial.options).items() >= stored["options"]["*"].items()
@@ -110,7 +111,8 @@ def test_elections_keep_their_options(release, tmp_path):
 
 @pytest.mark.parametrize("release", slow_except(RELEASES[1:], RELEASES[1], RELEASES[-1]))
 def test_a_study_and_a_plan_keep_their_runs(release, tmp_path):
-    runs = prepare_study(read_toml(unpack(release, "study", tmp_path) / "scenario.toml")).runs.values()
+    given = read_given(unpack(release, "study", tmp_path) / "scenario.toml")
+    runs = prepare_study(given.values, resolved=given.resolved).runs.values()
     compared, _ = resolved(release, "compare", tmp_path)
     planned = prepare(load_scenario(unpack(release, "plan/plan.toml", tmp_path)))
     assert (len(runs), planned.leader_site) == (6, "us-east-1")
