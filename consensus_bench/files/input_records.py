@@ -2,11 +2,13 @@
 
 A setting names a file by a relative path. To read it from elsewhere, the setting becomes ``PLACE/././NAME``. The place
 is the directory in which that path is valid, or a folder's ``INDEX``, whose records then stand in for the file.
+A file outside the working directory has its own directory as its place. No output spells out such a place.
 """
 
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final, Self
@@ -15,9 +17,13 @@ import msgspec
 
 from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.text import forward_slashes
+from consensus_bench.files.masks import masked
 
 INDEX: Final = "tables/inputs.json"
+INDEX_FORMAT: Final = 2
 _SEPARATOR: Final = "/././"
+_OUTSIDE_PLACE: Final = re.compile(rf"((?:(?:\.\./)*\.\.|\b[A-Z]:)(?=/)(?:(?!\.\./| --).)*?){re.escape(_SEPARATOR)}")
+"""Finds such a place in any text, such as a command. It starts with "..", or with another drive of Windows."""
 
 
 class Reading(msgspec.Struct):
@@ -31,7 +37,7 @@ class Record(msgspec.Struct, omit_defaults=True):
     """One file of the user's. Code has neither a checksum nor readings."""
 
     directory: str = ""
-    """Where the file's name is a valid path, relative to the run folder. It may be unknown."""
+    """Where the file's name is a valid path, relative to the run folder and ``masked``."""
     sha256: str = ""
     readings: list[Reading] = []
 
@@ -70,20 +76,54 @@ def without_quotes(messages: Iterable[str]) -> tuple[str, ...]:
 def relative(path: str | Path, start: str | Path = ".") -> str:
     """Return ``path`` relative to ``start``, with forward slashes. Windows has no such path to another drive."""
     try:
-        located = Path(os.path.realpath(Path(path).parent), Path(path).name)  # the file keeps its name if it is a link
-        return Path(os.path.relpath(located, os.path.realpath(start))).as_posix()
+        return Path(os.path.relpath(_located(path), os.path.realpath(start))).as_posix()
     except ValueError:
         return Path(path).as_posix()
 
 
-def relative_name(name: str) -> str:
-    """Return a setting that names the same file as ``name``, but not by an absolute path."""
+def _located(path: str | Path) -> Path:
+    return Path(os.path.realpath(Path(path).parent), Path(path).name)  # the file keeps its name if it is a link
+
+
+def is_outside(name: str) -> bool:
+    """Whether the setting ``name`` has no place yet, and leads out of the working directory."""
+    if given_name(name) != name or not (Path(name).is_absolute() or ".." in Path(name).parts):
+        return False
+    path = Path(relative(name))
+    return path.is_absolute() or path.parts[:1] == ("..",)
+
+
+def placed_name(name: str, parts: int = 1) -> str:
+    """Return a setting that reads the same file as ``name``, but not by an absolute path.
+
+    Outside the working directory, only the last ``parts`` of the path are the file's name, and the others its place.
+    """
+    if is_outside(name):
+        whole = Path(os.path.realpath(name)) if Path(name).name == ".." else _located(name)
+        place = whole.parents[min(parts, len(whole.parents)) - 1] if whole.parents else whole
+        return at_place(place, _as_path(whole.relative_to(place).as_posix()))
     if not Path(name).is_absolute():
         return forward_slashes(name)
-    if given_name(name) != name:
-        return at_place(place_of(name), given_name(name))
-    path = relative(name)
-    return path if "." in path or "/" in path else f"./{path}"  # a plain word may be a built-in name
+    return _as_path(relative(name)) if given_name(name) == name else at_place(place_of(name), given_name(name))
+
+
+def _as_path(name: str) -> str:
+    return name if "." in name or "/" in name else f"./{name}"  # a plain word may be a built-in name
+
+
+def relative_name(name: str) -> str:
+    """Return what an output calls the file ``name``: its path in the working directory, or else its name alone."""
+    return without_places(placed_name(name))
+
+
+def without_places(text: str) -> str:
+    """Remove the places outside the working directory from the settings in ``text``."""
+    return _OUTSIDE_PLACE.sub("", text) if _SEPARATOR in text else text
+
+
+def with_masked_places(text: str) -> str:
+    """Like ``without_places``, for a text that must still lead to its files."""
+    return _OUTSIDE_PLACE.sub(lambda found: masked(found[1]) + _SEPARATOR, text) if _SEPARATOR in text else text
 
 
 def at_place(place: Path, name: str) -> str:

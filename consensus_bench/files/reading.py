@@ -1,17 +1,51 @@
-"""Reads the files that users supply: the one place that unpacks gzip and turns bytes into text."""
+"""Reads the files that users supply: the one place that unpacks them and turns bytes into text."""
 
 from __future__ import annotations
 
-import gzip
 import io
-import zlib
+import re
+from importlib import import_module
 from pathlib import Path
-from typing import IO, TYPE_CHECKING
+from typing import IO, TYPE_CHECKING, Final
 
 from consensus_bench.contract.errors import ConfigError
 
 if TYPE_CHECKING:
     from importlib.resources.abc import Traversable
+
+_PACKINGS: Final = {
+    "gzip": re.compile(rb"\x1f\x8b"),
+    "bz2": re.compile(rb"BZh[1-9](?:1AY&SY|\x17rE8P\x90)"),
+    "lzma": re.compile(rb"\xfd7zXZ\0"),
+    "zstd": re.compile(rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18"),
+}
+"""The modules of ``compression``, and how their files start. A pipe has no suffix to tell."""
+_PACKED_SUFFIX: Final = re.compile(r"\.(?:gz|bz2|xz|zstd?)$", re.I)
+_MAX_HELD_BYTES: Final = 1 << 30
+_held: Final[dict[Path, bytes]] = {}
+
+
+def hold(file: Path, content: bytes) -> None:
+    """Let this process read ``content`` as ``file``, which is never written. The oldest contents make room."""
+    _held.pop(file, None)
+    _held[file] = content
+    while sum(map(len, _held.values())) > max(_MAX_HELD_BYTES, len(content)):
+        del _held[next(iter(_held))]
+
+
+def is_held(file: Traversable) -> bool:
+    """Whether ``file`` exists only in this process."""
+    return file in _held
+
+
+def opened(file: Traversable) -> IO[bytes]:
+    """Open a file on disk, or one that is held. Raises ``OSError``."""
+    return io.BytesIO(_held[file]) if isinstance(file, Path) and is_held(file) else file.open("rb")
+
+
+def unpacked_name(name: str) -> str:
+    """Return ``name`` without a suffix such as ".gz"."""
+    return _PACKED_SUFFIX.sub("", name)
 
 
 def path_exists(path: Path) -> bool:
@@ -27,23 +61,27 @@ def path_exists(path: Path) -> bool:
 
 
 def read_unpacked(file: Traversable, max_bytes: float) -> bytes:
-    """The content of a file or pipe, decompressed if it is gzip.
+    """The content of a file or pipe, decompressed if it is gzip, bzip2, xz or zstd.
 
     Reading stops soon after ``max_bytes``, so the caller must refuse a longer result.
     """
     try:
-        with file.open("rb") as stream:
+        with opened(file) as stream:
             data = _read_beginning(stream, max_bytes)
-        if data.startswith(b"\x1f\x8b") and len(data) <= max_bytes:
-            return _read_beginning(gzip.GzipFile(fileobj=io.BytesIO(data)), max_bytes)
-    except (gzip.BadGzipFile, EOFError, zlib.error) as error:
-        raise ConfigError(f"{file}: is a damaged gzip file ({error})") from None
     except OSError as error:
         raise ConfigError(f"{file}: cannot be read: {error.strerror}") from None
-    return data
+
+    packing = next((name for name, start in _PACKINGS.items() if start.match(data)), "")
+    if not packing or len(data) > max_bytes:
+        return data
+    try:
+        with import_module(f"compression.{packing}").open(io.BytesIO(data)) as stream:
+            return _read_beginning(stream, max_bytes)
+    except Exception as error:  # each module has errors of its own, and a Python may be built without one
+        raise ConfigError(f"{file}: cannot be unpacked as {packing} ({error})") from None
 
 
-def _read_beginning(stream: IO[bytes] | gzip.GzipFile, max_bytes: float) -> bytes:
+def _read_beginning(stream: IO[bytes], max_bytes: float) -> bytes:
     data = io.BytesIO()
     while data.tell() <= max_bytes and (chunk := stream.read(1 << 20)):
         data.write(chunk)

@@ -7,11 +7,17 @@ import shlex
 import sys
 from pathlib import PurePath
 
+from consensus_bench.files.input_records import with_masked_places
+
 
 def quoted(*words: str | PurePath) -> str:
-    """Join ``words`` to a command, or part of one, for this platform's shells. Paths get forward slashes."""
+    """Join ``words`` to a command, or part of one, for this platform's shells.
+
+    Paths get forward slashes. Commands are stored too, so the place of a file outside the working directory is masked.
+    """
     quote = _quote_for_windows if sys.platform == "win32" else shlex.quote
-    return " ".join(quote(word.as_posix() if isinstance(word, PurePath) else word) for word in words)
+    texts = (word.as_posix() if isinstance(word, PurePath) else word for word in words)
+    return " ".join(quote(with_masked_places(text)) for text in texts)
 
 
 def _quote_for_windows(word: str) -> str:

@@ -7,9 +7,10 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.files.input_records import with_masked_places
 from consensus_bench.files.output import check_output, write_atomically
 from consensus_bench.migrations.manifests import migrate_manifest
-from consensus_bench.scenario.input_names import without_copied_paths
+from consensus_bench.scenario.input_names import with_texts, without_directories
 
 MANIFEST: Final = "manifest.json"
 SCENARIO_FILE: Final = "scenario.toml"
@@ -31,7 +32,10 @@ class Violation(msgspec.Struct, frozen=True):
 def write_manifest(folder: Path, manifest: dict[str, Any]) -> None:
     """Write the manifest. It must be written last, because it marks the folder as complete."""
     check_output(folder, MANIFEST)
-    manifest = without_copied_paths(manifest, manifest.get("scenario", {}))
+    violations = with_texts(msgspec.to_builtins(manifest.get("violations")), with_masked_places)
+    manifest = without_directories(manifest, manifest.get("scenario", {}))
+    if violations:  # their commands must run
+        manifest["violations"] = violations
     write_atomically(folder / MANIFEST, msgspec.json.format(msgspec.json.encode(manifest), indent=1) + b"\n")
 
 

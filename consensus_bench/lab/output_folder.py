@@ -44,7 +44,7 @@ from consensus_bench.measure.limits import Limit, LimitCaveats
 from consensus_bench.measure.simulate import simulate
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
 from consensus_bench.scenario.ignored import ignored_settings, warn_of
-from consensus_bench.scenario.input_names import with_given_names
+from consensus_bench.scenario.input_names import with_given_names, without_directories
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.scenario_file import saved_text
 
@@ -315,7 +315,7 @@ class OutputFolder:
             self._clear(_FILES)
         try:
             self._parts.mkdir(exist_ok=True)
-            write_atomically(self._parts / _CLAIM, msgspec.json.encode(self._claim))
+            write_atomically(self._parts / _CLAIM, msgspec.json.encode(without_directories(self._claim, {})))
         except OSError as error:
             raise write_error(self.path, error) from error
 

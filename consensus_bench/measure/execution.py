@@ -50,8 +50,8 @@ ANSWERED: Final = "every operation answered"
 PUT: Final = KIND_CODES["put"]
 CHUNK: Final = 1 << 16
 """The number of operations that are converted to Python objects at a time."""
-_TRACEBACK_FOLDERS: Final = re.compile(r"""(?<=File ")[^"\n]*[/\\](?=[^/\\"\n]+[/\\][^/\\"\n]+", line)""")
-"""A stored traceback names each file with only its own folder, and so has no path of the user's machine."""
+_TRACEBACK_FOLDERS: Final = re.compile(r"""(?<=File ")(?:[^"\n]*[/\\](?=consensus_bench[/\\])|[^"\n]*[/\\])""")
+"""A stored traceback names a file by its path in this package, or else by its name alone."""
 NO_ERROR: Final = "the protocol runs without an error"
 
 

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from consensus_bench.files.input_records import relative_name
 from consensus_bench.files.shell import quoted
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.topology.matrix import Topology, split_zone
@@ -29,7 +30,9 @@ def warn_of_contradictions(topology: Topology, replicas: Sequence[str], client_s
     found = list(dict.fromkeys([*_asymmetries(topology, used), *_detours(topology, used)]))
     if len(found) > _MAX_WARNINGS:
         found[_MAX_WARNINGS:] = ["further round trips in use contradict each other"]
-    command = quoted("consensus-bench", "topology", topology.path or topology.name, *topology.table.flags())
+    command = quoted(
+        "consensus-bench", "topology", relative_name(topology.path or topology.name), *topology.table.flags()
+    )
     warnings = [f"topology {topology.name}: {finding}; see `{command}`" for finding in found]
     if parent_process() is None:  # a worker's parent has already logged them
         for warning in warnings:
@@ -83,7 +86,8 @@ class _Triangle(NamedTuple):
 
 def _detours(topology: Topology, used: Collection[tuple[int, int]]) -> Iterator[str]:
     """One triangle does not show which side is wrong. So all its sides must be in use, or a second must agree."""
-    sites = topology.sites
+    in_use = {number for pair in used for number in pair}
+    sites = [site if number in in_use else "another site" for number, site in enumerate(topology.sites)]
     for pair in sorted(used):
         triangles = list(_gross_triangles(topology, pair, used))
         if len(triangles) > 1 or any(triangle.is_used for triangle in triangles):

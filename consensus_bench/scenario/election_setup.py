@@ -155,8 +155,9 @@ def _delays(e: Elections) -> tuple[tuple[str, ...], tuple[tuple[int, ...], ...],
     sites, _ = resolve_sites(topology, e.sites)
     if e.servers is not None and e.servers != len(sites):
         raise ConfigError(f"--replicas {e.servers}: {len(sites)} sites are given; omit --replicas")
-    delays_ns = topology.select(sites).delays_ns()
-    return sites, delays_ns, None, table_doubts([*topology.warnings, *warn_of_contradictions(topology, sites)])
+    selected = topology.select(sites)
+    doubts = table_doubts([*selected.warnings, *warn_of_contradictions(topology, sites)])
+    return sites, selected.delays_ns(), None, doubts
 
 
 def _options(e: Elections, size: int) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+from collections import Counter
 from collections.abc import Callable, Mapping
 from hashlib import sha256
 from pathlib import Path
@@ -13,7 +14,18 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from consensus_bench.contract.text import forward_slashes
-from consensus_bench.files.input_records import given_name, is_recorded, relative_name
+from consensus_bench.files.input_records import (
+    given_name,
+    is_outside,
+    is_recorded,
+    placed_name,
+    relative,
+    relative_name,
+    with_masked_places,
+    without_places,
+)
+from consensus_bench.files.masks import unmasked
+from consensus_bench.files.reading import is_held
 from consensus_bench.migrations.input_copies import copied_name
 
 _KINDS: Final = {
@@ -46,12 +58,18 @@ class Input(NamedTuple):
     @property
     def exists(self) -> bool:
         """Whether the path can be read again, unlike a pipe. ``os.path`` raises no error for an invalid name."""
-        return bool(self.name) and (os.path.isfile(self.path) or os.path.isdir(self.path))  # noqa: PTH112, PTH113
+        is_on_disk = os.path.isfile(self.path) or os.path.isdir(self.path)  # noqa: PTH112, PTH113
+        return bool(self.name) and (is_on_disk or is_held(self.path))
 
     @property
     def given(self) -> str:
         """The name of the user's own file, even if its values come from a run folder."""
-        return relative_name(copied_name(given_name(self.name)))
+        name = copied_name(given_name(self.name))
+        return relative(name) if is_outside(name) and Path(name).is_absolute() else _plain(name)
+
+
+def _plain(name: str) -> str:
+    return placed_name(name) if Path(name).is_absolute() else forward_slashes(name)
 
 
 def replaced(value: Any, replace: Callable[[Input], str], key: str = "") -> Any:
@@ -93,17 +111,40 @@ def with_forward_slashes(settings: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def with_relative_paths(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Make the paths in ``settings`` relative, before any reaches an output. An error quotes a wrong one as typed."""
+    """Give each file in ``settings`` its ``placed_name``. An error quotes a wrong path as typed."""
+    found = replaced(settings, lambda each: unmasked(each.name))
+    names = _placed_names({each.name for each in inputs_in(found) if each.exists or is_recorded(each.name)})
+    return dict(replaced(found, lambda each: names.get(each.name, each.name)))
+
+
+def _placed_names(names: set[str]) -> dict[str, str]:
+    """Files of the same name keep as many of their directories as tell them apart."""
+    paths = {name: os.path.expanduser(name) for name in names}  # noqa: PTH111
+    placed = {name: placed_name(path) for name, path in paths.items()}
+    for parts in range(2, max((len(Path(path).resolve().parts) for path in paths.values()), default=0)):
+        files = Counter(given for given, _ in {(given_name(each), relative(each)) for each in placed.values()})
+        placed |= {name: placed_name(paths[name], parts) for name in names if files[given_name(placed[name])] > 1}
+    return placed
+
+
+def with_given_names(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Name each file in ``settings`` without its place, so that a repeat compares equal wherever it finds the file."""
 
     def name(each: Input) -> str:
-        return relative_name(each.name) if each.exists or is_recorded(each.name) else each.name
+        frame = _FRAME.search(each.given)
+        return frame[0].lstrip("/") if frame else relative_name(each.given)
 
     return dict(replaced(settings, name))
 
 
-def with_given_names(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Name each file in ``settings`` as the user did, so that a repeat compares equal wherever it finds the file."""
-    return dict(replaced(settings, lambda each: each.given))
+def with_stored_names(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Name each file as a saved scenario does. A folder has the values of the others, but code must be found again."""
+
+    def name(each: Input) -> str:
+        path = relative_name(each.given) if _is_copy_of_absolute(each) else forward_slashes(each.name)
+        return with_masked_places(path) if each.kind == "code" else without_places(path)
+
+    return dict(replaced(settings, name))
 
 
 def with_input_labels(point: Mapping[str, Any]) -> dict[str, Any]:
@@ -116,15 +157,21 @@ def with_input_labels(point: Mapping[str, Any]) -> dict[str, Any]:
     return dict(replaced(point, label))
 
 
-def without_copied_paths(value: Any, settings: Mapping[str, Any]) -> Any:
-    """Name each file in the texts of ``value`` as given, if ``settings`` read a copy that spells its absolute path."""
-    copies = {each.name: each.given for each in inputs_in(settings) if _is_copy_of_absolute(each)}
-    if not copies:
-        return value
+def without_directories(value: Any, settings: Mapping[str, Any]) -> Any:
+    """Return ``value`` as plain data whose texts have no place, and no absolute path of a copy in ``settings``."""
     text = json.dumps(msgspec.to_builtins(value))
-    for copy, given in copies.items():
-        text = text.replace(json.dumps(copy)[1:-1], json.dumps(given)[1:-1])
-    return json.loads(text)
+    for each in filter(_is_copy_of_absolute, inputs_in(settings)):
+        text = text.replace(json.dumps(each.name)[1:-1], json.dumps(relative_name(each.given))[1:-1])
+    return with_texts(json.loads(text), without_places)
+
+
+def with_texts(data: Any, change: Callable[[str], str]) -> Any:
+    """Apply ``change`` to each text in the plain ``data``, keys included."""
+    if isinstance(data, dict):
+        return {with_texts(key, change): with_texts(item, change) for key, item in data.items()}
+    if isinstance(data, list | tuple):
+        return [with_texts(item, change) for item in data]
+    return change(data) if isinstance(data, str) else data
 
 
 def _is_copy_of_absolute(each: Input) -> bool:
@@ -132,9 +179,9 @@ def _is_copy_of_absolute(each: Input) -> bool:
     return original != each.name and Path(original).is_absolute()
 
 
-def frame_file(folder: Path, label: str, content: bytes) -> Path:
-    """Return the file of a data frame below ``folder``. Each content has its own, so an edited frame is a new input."""
-    return folder / "tables" / f"{label}-{sha256(content).hexdigest()[:12]}.csv"
+def frame_file(label: str, content: bytes) -> Path:
+    """Return the name under which a data frame is held. Each content has its own, so an edited frame is a new input."""
+    return Path("tables", f"{label}-{sha256(content).hexdigest()[:12]}.csv")
 
 
 def is_frame_file(name: object) -> bool:

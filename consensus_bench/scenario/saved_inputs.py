@@ -17,29 +17,34 @@ from consensus_bench.files.input_records import (
     record_of,
     relative,
 )
+from consensus_bench.files.masks import unmasked
+from consensus_bench.files.reading import is_held, opened
 from consensus_bench.inputs.latency.loading import load_topology, table_files, topology_names
 from consensus_bench.inputs.notices import note_reading, warn_once
 from consensus_bench.inputs.workloads.sources import is_complete
 from consensus_bench.migrations.input_copies import checksum_in_place_of_copy, copy_of
-from consensus_bench.scenario.input_names import Input, inputs_in, replaced
+from consensus_bench.scenario.input_names import Input, inputs_in, is_frame_file, replaced
 
 
 def with_saved_inputs(settings: Mapping[str, Any], folder: Path, *, as_simulated: bool = False) -> dict[str, Any]:
     """Say where to read each file that the run in ``folder`` has read.
 
-    With ``as_simulated``, a file that has changed since then counts as missing.
+    With ``as_simulated``, a file that has changed since then counts as missing. So does a frame, which workers lack.
     """
     records = read_records(folder)
 
     def located(each: Input) -> str:
+        each = each._replace(name=unmasked(each.name))
         record = records.get(each.given)
         original = _original(each, record, folder) if record else each
-        if original.exists and not (as_simulated and has_changed(original, each, folder)):
+        is_unfit = as_simulated and original.exists and (is_held(original.path) or has_changed(original, each, folder))
+        if original.exists and not is_unfit:
             return original.name
         if not (record or as_simulated) and each._replace(name=str(folder / each.path)).exists:
             return each.name  # it is resolved like the paths of any scenario
         if record and record.readings:
-            note_reading(each.given, f"is missing or has changed, so its values come from {folder / INDEX}")
+            if not is_frame_file(each.given):
+                note_reading(each.given, f"is missing or has changed, so its values come from {folder / INDEX}")
             return at_place(folder / INDEX, each.given)
         return copy_of(each.name, relative(folder)) or each.name
 
@@ -73,7 +78,7 @@ def with_recorded_matrix(settings: dict[str, Any], manifest: Mapping[str, Any], 
 def warn_of_changed_inputs(settings: Mapping[str, Any], folder: Path) -> None:
     """Name each existing file that ``settings`` read, and that differs from what the run in ``folder`` read."""
     for each in (each for each in inputs_in(still_read(settings)) if each.exists):
-        spellings = (each.given, relative(each.path, folder), each.path.resolve().as_posix())
+        spellings = (each.given, relative(each.path), relative(each.path, folder), each.path.resolve().as_posix())
         if any(has_changed(each, each._replace(name=name), folder) for name in spellings):
             warn_once(f"{each.given} has changed since the run in {folder}; this run reads it as it is now")
 
@@ -99,8 +104,8 @@ def checksum(each: Input) -> str:
     digests = []
     for file in table_files(each.path) if each.kind == "topology" else [each.path]:
         try:
-            with file.open("rb") as stream:
-                digests.append(file_digest(stream, "sha256").hexdigest())
+            with opened(file) as stream:
+                digests.append(file_digest(stream, "sha256").hexdigest())  # type: ignore[arg-type]
         except OSError as error:
             raise ConfigError(f"{file}: cannot be read: {error.strerror}") from None
     return digests[0] if len(digests) == 1 else sha256(" ".join(digests).encode()).hexdigest()
@@ -114,10 +119,11 @@ def still_read(settings: Mapping[str, Any]) -> dict[str, Any]:
 def _original(each: Input, record: Record, folder: Path) -> Input:
     """Look for the user's file beside the scenario, then where the run found it, then in the working directory."""
     here = each._replace(name=each.given)
-    for place in (folder, folder / record.directory):
+    way = unmasked(f"{record.directory or '.'}/{each.given}", folder).removesuffix(each.given)
+    for place in (folder, folder / way):
         there = each._replace(name=at_place(place, each.given))
         if there.exists:
-            return here if here.exists and here.path.samefile(there.path) else there
+            return here if here.exists and here.path.resolve() == there.path.resolve() else there
     return here
 
 

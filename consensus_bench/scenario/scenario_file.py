@@ -25,7 +25,7 @@ from consensus_bench.migrations.scenarios import SCENARIO_VERSION, migrate_scena
 from consensus_bench.scenario import profile_tables
 from consensus_bench.scenario.fields import Config, table_at
 from consensus_bench.scenario.given import Given, check_version, require_tables
-from consensus_bench.scenario.input_names import with_forward_slashes, without_copied_paths
+from consensus_bench.scenario.input_names import with_stored_names
 from consensus_bench.scenario.option_defaults import defaults_to_record
 from consensus_bench.scenario.saved_inputs import with_recorded_matrix, with_saved_inputs
 from consensus_bench.scenario.scenario import LOAD, Scenario
@@ -90,7 +90,7 @@ def _with_costs(data: Mapping[str, Any]) -> Mapping[str, Any]:
 def _as_read(data: Mapping[str, Any]) -> dict[str, Any]:
     """Return what is saved of ``data``, with the types and the order in which a reader will find it."""
     saved = to_builtins({key: value for key, value in data.items() if key not in _NOT_SAVED})
-    saved = with_nemesis_kinds(with_forward_slashes(without_copied_paths(saved, saved)))
+    saved = with_nemesis_kinds(with_stored_names(saved))
     return tomllib.loads(to_toml(saved))
 
 

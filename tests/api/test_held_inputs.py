@@ -2,6 +2,7 @@
 
 import io
 import shutil
+from pathlib import Path
 
 import hypothesis
 import numpy as np
@@ -16,6 +17,7 @@ from consensus_bench import ConfigError, load_topology
 from consensus_bench.api.held_inputs import with_held_inputs
 from consensus_bench.api.keywords import plain
 from consensus_bench.api.scenarios import Source, read_scenario
+from consensus_bench.files import reading
 from consensus_bench.inputs.latency import frames
 from consensus_bench.lab.user_processes import process_spec
 from consensus_bench.migrations.manifests import migrate_manifest
@@ -175,7 +177,7 @@ def test_an_oversized_table_is_refused_before_it_is_converted(monkeypatch):
 def test_a_trace_has_no_limit_on_its_cells(monkeypatch):
     monkeypatch.setattr(frames, "MAX_CELLS", 3)
     trace = pd.DataFrame({"time_s": [0, 1], "operation": "put", "key": "k"})
-    assert pd.read_csv(with_held_inputs({"workload": trace})["workload"]).equals(trace)
+    assert pd.read_csv(reading.opened(Path(with_held_inputs({"workload": trace})["workload"]))).equals(trace)
 
 
 @pytest.mark.slow
@@ -278,7 +280,7 @@ def test_a_run_on_a_frame_equals_that_on_its_file_and_notices_edits(rtt):
 def test_a_moved_folder_repeats_with_its_tables(rtt):
     trace = pd.DataFrame({"time_s": np.arange(20) / 10, "operation": "put", "key": range(20), "site": "lon"})
     expected = mean_ms(topology=rtt, workload=trace, clients=None, out="run")
-    shutil.rmtree("results")
+    reading._held.clear()
     shutil.move("run", "moved")
     assert mean_ms("moved/scenario.toml", clients=None) == expected
 
@@ -290,7 +292,7 @@ def test_a_study_labels_its_tables_also_after_a_move(rtt, monkeypatch):
     scores = consensus_bench.study({"topology": {"today": rtt, "far": 2 * rtt}}, **TINY, out="run").scores
     means = scores["execute_mean_ms"].droplevel("protocol")
     assert means["far"] == pytest.approx(2 * means["today"], rel=0.1)
-    shutil.rmtree("results")
+    reading._held.clear()
     assert consensus_bench.study("run/scenario.toml", jobs=1).scores.equals(scores)
 
     numbered = consensus_bench.study({"topology": [rtt, 2 * rtt]}, **TINY).scores
@@ -301,5 +303,5 @@ def test_a_study_labels_its_tables_also_after_a_move(rtt, monkeypatch):
 def test_a_plan_keeps_its_table(rtt):
     prices = pd.DataFrame({"source": ["*"], "destination": ["*"], "usd_per_gb": [0.5]})
     plan = consensus_bench.plan({"ams": 2, "nyc": 1}, topology=rtt, prices=prices, no_proof=True, out="plan")
-    shutil.rmtree("results")
+    reading._held.clear()
     assert load_topology(read_scenario(plan.scenario).data["topology"]).rtt("lon", "nyc") == 70

@@ -14,7 +14,7 @@ from consensus_bench.experiments.placement import inputs
 from consensus_bench.experiments.placement.steady_state import latency_limit
 from consensus_bench.folder.plan.system_settings import SYSTEMS
 from consensus_bench.inputs.disks.stalls import Stalls
-from consensus_bench.inputs.latency.loading import load_topology, named_region
+from consensus_bench.inputs.latency.loading import load_topology, named_region, topology_names
 from consensus_bench.inputs.latency.prices import Prices, load_prices
 from consensus_bench.measure.limits import Limit
 from consensus_bench.scenario.ignored import ignored_fields
@@ -143,11 +143,12 @@ def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
     most_zones = _most_zones(given, candidates, roles) if "per_region" in named else None
     sizes = _sizes(given, matrix, candidates, roles, most_zones)
     today = None if given.today is None else inputs.regions(matrix, "--today", given.today)
+    used = [*clients, *candidates, *roles.named, *roles.choices, *(today or ())]
 
     return PlanRequest(
         given=given,
         prices=load_prices(matrix, None if given.prices is None else Path(given.prices)),
-        topology=matrix.narrowed([*clients, *candidates, *roles.named, *roles.choices, *(today or ())]),
+        topology=matrix if given.topology in topology_names() else matrix.restricted(used),
         demand=_system_demand(given, demand),
         requested_demand=demand,
         protocols=protocols,

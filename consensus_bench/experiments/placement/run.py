@@ -60,7 +60,7 @@ def conduct_plan(
         except Unfinished:
             return None
 
-        table = {"topology": topology.path, "table": topology.table}
+        table = {"topology": topology.path, "table": topology.table, "sites": topology.sites}
         UsedInputs.of(table).write(table, folder.stage, folder.path)
         write_pages(plan, folder.stage)
         manifest = {"kind": "plan", "command": command}

@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.files.input_records import Quoting
 from consensus_bench.inputs.latency.pairs import Pair, Table
 from consensus_bench.inputs.latency.plausibility import RoundTrips, implausible, not_milliseconds
 from consensus_bench.inputs.latency.zeros import without_false_zeros
@@ -60,7 +61,8 @@ def assemble(table: Table, file: str, zero: str, locate: Callable[[str], Locatio
     rtt_ms, false_zeros = without_false_zeros(written_ms, places, zero)
     warnings = [*table.warnings, *false_zeros]
     if unmeasured:
-        warnings.append(f"left out for lack of any round trip: {unmeasured}")
+        left_out = "left out for lack of any round trip"
+        warnings.append(Quoting(f"{left_out}: {unmeasured}", f"some sites are {left_out}"))
 
     if table.is_unit_assumed:
         objection = not_milliseconds(rtt_ms, places)

@@ -25,7 +25,8 @@ import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.text import forward_slashes
-from consensus_bench.files.input_records import is_recorded, without_quotes
+from consensus_bench.files.input_records import NotRecorded, is_recorded, without_quotes
+from consensus_bench.files.reading import is_held, unpacked_name
 from consensus_bench.inputs.latency.assembly import assemble
 from consensus_bench.inputs.latency.frames import csv_bytes, is_table
 from consensus_bench.inputs.latency.notices import log_parsing
@@ -94,6 +95,8 @@ class _LoadedTopology(Topology, frozen=True, kw_only=True):
 
         A similar name would be a bad suggestion: us-central1 is in Iowa, and eu-central-1 in Frankfurt.
         """
+        if is_recorded(self.path):
+            return f": {NotRecorded.of(self.path, f'the sites that it used, {format_sites(self.sites)}')}"
         if self.path in topology_names():
             holders = [each for each in topology_names() if load_topology(each).matching_sites(name)]
             if holders and self.path not in holders:
@@ -159,8 +162,8 @@ def _load(name_or_path: str, given: TableFormat) -> tuple[Topology, str]:
     # Unlike Path, os.path returns False for an invalid file name instead of raising.
     if name_or_path and os.path.isdir(path):  # noqa: PTH112
         return _load_pings(path, given), str(path.resolve())
-    if name_or_path and os.path.exists(path):  # noqa: PTH110
-        return _load_table(path, _metadata_file(path), given), str(path.resolve())
+    if name_or_path and (is_held(path) or os.path.exists(path)):  # noqa: PTH110
+        return _load_table(path, _metadata_file(path), given), name_or_path if is_held(path) else str(path.resolve())
     names = topology_names()
     raise ConfigError(
         f"topology '{name_or_path}' is neither built in nor an existing path{did_you_mean(name_or_path, names)} "
@@ -190,7 +193,7 @@ def _without_overhead(measured: Topology) -> Topology:
 
 
 def _stem(file: Traversable) -> str:
-    return Path(file.name.removesuffix(".gz")).stem
+    return Path(unpacked_name(file.name)).stem
 
 
 _parse_table = lru_cache(maxsize=1)(parse_table)
@@ -247,7 +250,7 @@ def table_files(path: Path) -> list[Path]:
 
 
 def _ping_files(folder: Path) -> list[Path]:
-    names = {file: file.name.lower().removesuffix(".gz") for file in folder.glob("*")}
+    names = {file: unpacked_name(file.name.lower()) for file in folder.glob("*")}
     kinds = ([file for file, name in names.items() if name.endswith(f".{kind}")] for kind in _PING_EXTENSIONS)
     return sorted(next(filter(None, kinds), []))
 

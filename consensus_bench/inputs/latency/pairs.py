@@ -88,7 +88,8 @@ class CellErrors:
     def warnings(self) -> list[str]:
         if not self._messages:
             return []
-        return [f"invalid values in the column '{self._title}' are ignored: {first_with_count(self._messages)}"]
+        ignored = f"invalid values in the column '{self._title}' are ignored"
+        return [Quoting(f"{ignored}: {first_with_count(self._messages)}", ignored)]
 
 
 class _Number(NamedTuple):

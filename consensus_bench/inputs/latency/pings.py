@@ -10,6 +10,7 @@ from statistics import fmean, pstdev
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.files.reading import unpacked_name
 from consensus_bench.inputs.latency.mtr import is_mtr_output, last_hops
 from consensus_bench.inputs.latency.pairs import CellErrors, Pair, Table, to_ms
 from consensus_bench.inputs.latency.plausibility import first_with_count
@@ -59,7 +60,7 @@ def read_pings(files: dict[Path, str]) -> Table:
 
     Each file is named after its source site and contains ping output or ``min/avg/max/mdev:REGION`` lines.
     """
-    names = {file: Path(file.name.removesuffix(".gz")).stem for file in files}
+    names = {file: Path(unpacked_name(file.name)).stem for file in files}
     sources = dict.fromkeys(names.values()).keys()
     runs: dict[tuple[str, str], list[_Run]] = {}
     errors = {column: CellErrors(column, is_fatal=column == "mean") for column in PING_COLUMNS}

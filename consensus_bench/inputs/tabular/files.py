@@ -20,7 +20,7 @@ _FOOTNOTE: Final = re.compile(r"(?<=\d)[⁰¹²³⁴-⁹]+")
 
 
 def read_bytes(file: Traversable) -> bytes:
-    """The content of ``file``, decompressed if it is gzip."""
+    """The content of ``file``, decompressed if it is packed."""
     data = read_unpacked(file, MAX_BYTES)
     check_size(len(data), str(file))
     return data

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.files.reading import decode
+from consensus_bench.files.reading import decode, unpacked_name
 from consensus_bench.inputs.tabular.files import normalized, visible
 from consensus_bench.inputs.tabular.nested import Shapes, is_json, json_sheets, records, yaml_sheets
 from consensus_bench.inputs.tabular.pages import html_sheets, markdown_sheets
@@ -59,7 +59,7 @@ def _unified_cell(cell: str) -> str:
 def _text_sheets(text: str, file: str, delimiter: str, shapes: Shapes) -> list[Sheet]:
     if delimiter:
         return [text_sheet(text, file, DELIMITERS[delimiter])]
-    if file.lower().removesuffix(".gz").endswith((".yaml", ".yml")):
+    if unpacked_name(file.lower()).endswith((".yaml", ".yml")):
         return yaml_sheets(text, file, shapes)
     if is_json(text):
         try:

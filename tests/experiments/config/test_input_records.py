@@ -8,10 +8,10 @@ from io import StringIO
 from pathlib import Path
 
 import pandas as pd
-import pyarrow.parquet as pq
 import pytest
 from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
+from written_text import files_with
 
 import consensus_bench as cb
 from consensus_bench.cli import group
@@ -75,15 +75,6 @@ def own(root=""):
         "profile": f"{root}in/scrape.txt",
         "jitter": "empirical",
     }
-
-
-def files_with(text, folder):
-    """Name the files that have ``text`` in their name, their bytes or their compressed cells."""
-    files = [file for file in Path(folder).rglob("*") if file.is_file()]
-    assert files
-    cells = {file: str(pq.read_table(file).to_pydict()) for file in files if file.suffix == ".parquet"}
-    names = {file: file.relative_to(folder).as_posix() for file in files}
-    return [names[file] for file in files if text in names[file] + cells.get(file, "") + str(file.read_bytes())]
 
 
 def recorded(folder="run", **changes):
@@ -257,7 +248,7 @@ def test_a_users_protocol_is_found_from_another_directory_and_fails_without_a_pa
     write("in/mine.py", FILES["in/mine.py"].replace("pass", "\n    def on_start(self, *_): raise KeyError"))
     mine = {"protocols": [f"{project}/in/mine.py:Mine"]}
     assert not cb.compare(**SHORT | mine, duration=2, no_sweeps=True, out="run").ok
-    assert files_with('File "in/mine.py"', "run") and not files_with('File "/', "run")
+    assert files_with('File "mine.py"', "run") and not files_with('File "/', "run")
     assert not files_with(str(project.parent), "run")
     os.chdir(project.parent)
     assert "KeyError" in cb.compare("project/run/scenario.toml", jobs=1).violations[0].detail
