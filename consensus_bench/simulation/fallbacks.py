@@ -1,4 +1,7 @@
-"""When a client that has failed over returns to a nearer replica. Simulated and live clients share this rule.
+"""When a client leaves a replica, and when it returns to a nearer one. Simulated and live clients share these rules.
+
+A replica that has served a later request than the one that timed out has only lost that one. It is not suspected, and
+a client whose new requests go to such a replica stays there.
 
 A replica that is reachable and yet let a request time out may only have had no leader. It may also be cut off from its
 peers for good, and returning to it would then cost every request a timeout. So the client first sends it a single
@@ -10,7 +13,8 @@ then the whole cluster may be down, and no other replica is a better choice.
 
 With groups, each session of a client keeps its own suspects, because a machine may reach only some groups' leaders.
 But all sessions avoid a bypassed machine until it responds to one of them, and they share its trials. Otherwise a
-machine without peers would cost a timeout for every group.
+machine without peers would cost a timeout for every group. A machine that has served another session in the meantime
+has peers, so only the session that timed out avoids it.
 """
 
 from __future__ import annotations
@@ -24,14 +28,45 @@ _FIRST_PAUSE: Final = 4
 """The client timeouts between a replica's first and second trial. Each further pause is twice as long."""
 
 
+class Served:
+    """When the latest request that each replica has served was sent.
+
+    Only first attempts count, because a response to a retry may come from any replica that was tried.
+    """
+
+    __slots__ = ("_any_ns", "_write_ns")
+
+    def __init__(self) -> None:
+        self._any_ns: dict[int, int] = {}
+        self._write_ns: dict[int, int] = {}
+
+    def add(self, replica: int, command: Command, sent_ns: int) -> None:
+        """Note the response to the first attempt of ``command``."""
+        if sent_ns > self._any_ns.get(replica, -1):
+            self._any_ns[replica] = sent_ns
+        if command.kind != "get" and sent_ns > self._write_ns.get(replica, -1):
+            self._write_ns[replica] = sent_ns
+
+    def forget(self, replica: int) -> None:
+        """Note that ``replica`` has closed its connection, so that its earlier responses prove nothing."""
+        self._any_ns.pop(replica, None)
+        self._write_ns.pop(replica, None)
+
+    def since(self, since_ns: int, replica: int, lost: Command) -> bool:
+        """Return whether ``replica`` has served a request sent after ``since_ns``; a write, if ``lost`` is one."""
+        latest_ns = self._any_ns if lost.kind == "get" else self._write_ns
+        return latest_ns.get(replica, since_ns) > since_ns
+
+
 class _Suspect:
     """A replica that has let a request time out."""
 
-    __slots__ = ("has_lost_write", "is_bypassed", "pause_ns", "trial_ns")
+    __slots__ = ("has_lost_write", "is_bypassed", "pause_ns", "serves_others", "trial_ns")
 
     def __init__(self, pause_ns: int) -> None:
         self.has_lost_write = False
         self.is_bypassed = False
+        self.serves_others = False  # other sessions of the client
         self.trial_ns = 0  # when its next trial is due
         self.pause_ns = pause_ns  # after that trial
 
@@ -55,10 +90,11 @@ class Fallbacks:
     def _suspect(self, replica: int) -> _Suspect | None:
         return self._avoided.get(replica) or self._suspects.get(replica)
 
-    def timed_out(self, replica: int, command: Command) -> None:
-        """Note that ``replica`` has left ``command`` without a response."""
+    def timed_out(self, replica: int, command: Command, *, serves_others: bool = False) -> None:
+        """Note that ``replica`` has left ``command`` without a response, and has served no later one of the session."""
         self._is_served = False
         suspect = self._suspects.setdefault(replica, _Suspect(_FIRST_PAUSE * self._timeout_ns))
+        suspect.serves_others = serves_others
         if command.kind != "get":
             suspect.has_lost_write = True
 
@@ -72,7 +108,8 @@ class Fallbacks:
         for other, suspect in self._suspects.items():
             if not suspect.is_bypassed and suspect.is_tested_by(command):
                 suspect.is_bypassed = True
-                self._avoided.setdefault(other, suspect)
+                if not suspect.serves_others:
+                    self._avoided.setdefault(other, suspect)
 
     def skip_avoided(self, contacts: Sequence[int], current: int) -> int:
         """Return the first index from ``current`` on, leaving out contacts that only other sessions have bypassed."""

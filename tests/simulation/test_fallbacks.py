@@ -1,19 +1,20 @@
-"""After an outage, clients return to the nearest replica that can serve them."""
+"""After an outage, clients stay at, or return to, the nearest replica that can serve them."""
 
 from __future__ import annotations
 
 from pathlib import Path
 from types import SimpleNamespace
 
+import msgspec
 import pytest
 from fault_worlds import MATRIX, loaded, loaded_settings
-from worlds import geography
+from worlds import geography, uniform
 
 from consensus_bench.contract import Command
 from consensus_bench.live.clients import Clients
 from consensus_bench.live.wire import Response
 from consensus_bench.measure.operations import operations_of
-from consensus_bench.simulation.fallbacks import Fallbacks
+from consensus_bench.simulation.fallbacks import Fallbacks, Served
 from consensus_bench.simulation.workload import Workload
 
 SWIFT_RAFT = f"{Path(__file__).parents[2] / 'docs/examples/swift_raft.py'}:SwiftRaft"
@@ -49,6 +50,27 @@ def test_sessions_share_a_bypassed_machine_and_its_trials() -> None:
     assert [each.begin_trial(CONTACTS, 1, WRITE, 0) for each in (second, first)] == [0, 1]
     second.responded(7, WRITE)
     assert [each.nearest(CONTACTS, 1) for each in (second, first)] == [0, 1]
+
+
+def test_a_machine_that_serves_other_sessions_is_not_avoided_by_them() -> None:
+    owner = Fallbacks(lambda _: True, 10)
+    first, second = (Fallbacks(lambda _: True, 10, owner) for _ in range(2))
+    first.timed_out(7, WRITE, serves_others=True)
+    first.responded(5, WRITE)
+    assert first.nearest(CONTACTS, 1) == 1
+    assert second.skip_avoided(CONTACTS, 0) == 0
+
+
+def test_only_a_later_request_of_the_kind_shows_that_a_replica_works() -> None:
+    served = Served()
+    served.add(7, WRITE, 20)
+    served.add(7, WRITE, 10)
+    served.add(7, READ, 30)
+    assert [served.since(since_ns, 7, WRITE) for since_ns in (19, 20, 29)] == [True, False, False]
+    assert [served.since(since_ns, 7, READ) for since_ns in (19, 29, 30)] == [True, True, False]
+    assert not served.since(0, 5, READ)
+    served.forget(7)
+    assert not served.since(0, 7, READ)
 
 
 def test_a_fallback_that_was_down_needs_no_trial() -> None:
@@ -139,24 +161,74 @@ def test_a_first_contact_without_peers_costs_only_its_trials(protocol, options, 
     assert 1 <= len(attempts) - attempts.count(1) <= 2 < len(attempts) / 10
 
 
-def test_live_clients_follow_the_same_rule(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("protocol", "options"),
+    [
+        ("raft-etcd", {}),
+        pytest.param("raft-hashicorp", {}, marks=pytest.mark.slow),
+        pytest.param("raft-etcd+groups", {"groups": 2, "leaders": "one-site"}, marks=pytest.mark.slow),
+        pytest.param("raft-etcd+groups", {"groups": 16, "leaders": "one-site"}, marks=pytest.mark.slow),
+    ],
+)
+def test_requests_lost_in_an_election_drive_no_client_to_the_crashed_leader(protocol, options) -> None:
+    """These presets forward a request only once. The lost ones time out when their replica serves again."""
+    equally_near = msgspec.structs.replace(uniform(3, 20.0), tie_order=(0, 1, 2))
+    settings = {"geography": equally_near, "duration_s": 6.0, "client_timeout_ms": 3000.0, "seed": 1}
+    world = loaded(protocol, ["crash:p0@1"], workload=Workload(rate=150.0, conflict=0.0), options=options, **settings)
+    world.run()
+    operations = operations_of(world)
+    retried_ns = operations.due_ns[(operations.site > 0) & (operations.attempts > 1)]
+    assert len(retried_ns) > 100
+    assert retried_ns.max() < 3e9, "no request is lost after the elections"
+
+
+def live_clients(monkeypatch, is_reachable, clock):
+    """Return the live clients of one site, and the list of the replicas to which they send."""
     cluster = SimpleNamespace(
         settings=loaded_settings("raft", geography=geography(MATRIX, (0,))),
-        clock=SimpleNamespace(now=lambda: 0),
-        is_reachable=lambda site, member: member != 0,
+        clock=SimpleNamespace(now=clock),
+        is_reachable=lambda site, member: is_reachable(member),
         deduplicates=True,
         paths={},
         downlinks={(0, member): SimpleNamespace(cuts=0) for member in range(5)},
     )
     clients = Clients(cluster)
-    client = clients._clients[0]
     sent = []
 
     def send(request):
+        request.attempts += 1
         request.timer = SimpleNamespace(cancel=lambda: None)
-        sent.append(client.contacts[request.contact])
+        sent.append(request.client.contacts[request.contact])
 
     monkeypatch.setattr(clients, "_send", send)
+    return clients, sent
+
+
+def test_live_clients_stay_at_a_replica_that_has_served_a_later_request(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_ns = 0
+    clients, sent = live_clients(monkeypatch, lambda member: True, lambda: now_ns)
+    client = clients._clients[0]
+    client.stream = iter([("put", key, key, 8) for key in (1, 2, 3, 4)])
+
+    def respond(member, sequence):
+        response = Response(client=0, sequence=sequence, result=0, committed_ns=0, executed_ns=0)
+        clients._deliver_response(0, member, response)
+
+    lost = clients._issue(client, now_ns)
+    now_ns = 10**9
+    clients._issue(client, now_ns)
+    respond(0, 2)
+    now_ns = 2 * 10**9
+    clients._on_timeout(lost)
+    respond(1, 1)
+    clients._issue(client, now_ns)
+    clients._issue(client, now_ns)
+    assert sent == [0, 0, 1, 0, 0]
+
+
+def test_live_clients_follow_the_same_rule(monkeypatch: pytest.MonkeyPatch) -> None:
+    clients, sent = live_clients(monkeypatch, lambda member: member != 0, lambda: 0)
+    client = clients._clients[0]
     for timeouts in (3, 1, 0, 0):  # an outage, a trial that fails, one that succeeds, and an ordinary request
         request = clients._issue(client, 0)
         for _ in range(timeouts):
