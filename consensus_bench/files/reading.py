@@ -96,6 +96,8 @@ def decode(data: bytes, file: str) -> str:
     try:
         text: str = webencodings.decode(data, "utf-8", "strict")[0]
     except UnicodeDecodeError as error:
+        if error.encoding == "utf-8" and b"\0" in data:
+            raise ConfigError(f"{file}: is binary: unpack it, or {remedy}") from None
         line = _with_unix_lines(error.object[: error.start].decode(error.encoding)).count("\n") + 1
         raise ConfigError(f"{file}:{line}: is not valid {error.encoding.upper()}: {remedy}") from None
     if "\0" in text:

@@ -77,6 +77,8 @@ def _nest_workload(data: dict[str, Any], format_key: Callable[[str], str]) -> No
 
 def check_version(version: Any) -> None:
     """Reject a format version that this release cannot read. None stands for a file without a version."""
+    if isinstance(version, str) and version.strip().isdecimal():
+        raise ConfigError(f"version = {version!r}: is a number; remove the quotes")
     if version is not None and (type(version) is not int or not 1 <= version <= SCENARIO_VERSION):
         raise ConfigError(f"version = {version!r}: this release reads the scenario formats 1 to {SCENARIO_VERSION}")
 

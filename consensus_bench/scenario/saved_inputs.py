@@ -21,8 +21,10 @@ from consensus_bench.files.masks import unmasked
 from consensus_bench.files.reading import is_held, opened
 from consensus_bench.inputs.latency.loading import load_topology, table_files, topology_names
 from consensus_bench.inputs.notices import note_reading, warn_once
-from consensus_bench.inputs.workloads.sources import is_complete
+from consensus_bench.inputs.workloads.sources import is_complete, parse_workload, trace_of
+from consensus_bench.inputs.workloads.trace_layout import NONE, flag
 from consensus_bench.migrations.input_copies import checksum_in_place_of_copy, copy_of
+from consensus_bench.migrations.trace_readings import optional_columns, recorded_columns
 from consensus_bench.scenario.input_names import Input, inputs_in, is_frame_file, replaced
 
 
@@ -51,7 +53,34 @@ def with_saved_inputs(settings: Mapping[str, Any], folder: Path, *, as_simulated
     found = {**settings, **replaced(still_read(settings), located)}
     if is_complete(settings.get("workload")):  # its file is only a name
         found |= replaced({"workload": settings["workload"]}, lambda each: each.given)
+    elif "workload" in found:
+        found["workload"] = _with_former_columns(found["workload"], folder)
     return found
+
+
+def _with_former_columns(workload: Any, folder: Path) -> Any:
+    """Name the columns that the run in ``folder`` took from an unchanged trace, if today's reader would differ."""
+    table = dict(workload) if isinstance(workload, Mapping) else {"preset": workload}
+    trace = Input("workload", str(table.get("preset")), "workload")
+    former = recorded_columns(folder, trace.given) if trace.exists else {}
+    former = {key: title for key, title in former.items() if not table.get(key)}
+    if not former or has_changed(trace, trace, folder):
+        return workload
+
+    try:
+        read = trace_of(parse_workload(table))
+        today = optional_columns(read.assumptions)
+        if "site" in read.loose and former.get("site_column") == NONE:  # the replay decides, as it did then
+            today["site_column"] = NONE
+    except ConfigError:
+        today = {}
+    differing = {key: title for key, title in former.items() if today.get(key) != title}
+    if not differing:
+        return workload
+
+    settings = " ".join(flag(key, title) for key, title in differing.items())
+    warn_once(f"{trace.given} is read as in the run in {folder}, with {settings}; check these columns")
+    return table | differing
 
 
 def with_recorded_matrix(settings: dict[str, Any], manifest: Mapping[str, Any], folder: Path) -> dict[str, Any]:

@@ -18,6 +18,8 @@ def workbook_sheets(data: bytes, file: str) -> list[Sheet]:
 
     with suppress(zipfile.BadZipFile), zipfile.ZipFile(io.BytesIO(data)) as archive:
         check_size(sum(member.file_size for member in archive.infolist()), file)
+        if {"[Content_Types].xml", "xl/workbook.xml", "content.xml"}.isdisjoint(archive.namelist()):
+            raise ConfigError(f"{file}: is a zip archive, but no spreadsheet: unpack it")
     try:
         frames = pd.read_excel(io.BytesIO(data), sheet_name=None, header=None, engine="calamine", na_filter=False)
     except CalamineError as error:

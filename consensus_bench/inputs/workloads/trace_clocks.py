@@ -57,7 +57,7 @@ def refuse_changed_clock(times: NDArray[Any], where: Callable[[int], str], has_d
     for at in np.flatnonzero((repeats | skips) & at_night)[:1]:
         raise ConfigError(
             f"{where(int(rows[at + 1]))}: the times {'skip' if skips[at] else 'repeat'} an hour, as when daylight "
-            f"saving changes; {'' if has_dates else 'add dates, and '}state their zone, as in "
+            f"saving changes; {'' if has_dates else 'add dates with years, and '}state their zone, as in "
             f"{flag('time_zone', 'Europe/Paris')}, or if they are right, add {flag('time_zone', 'UTC')}"
         )
 

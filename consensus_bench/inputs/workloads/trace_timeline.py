@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable
+from datetime import date
 from typing import TYPE_CHECKING, Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.inputs.workloads.trace_cells import LEAP_YEAR
 from consensus_bench.inputs.workloads.trace_layout import flag
 
 if TYPE_CHECKING:
@@ -15,6 +17,7 @@ if TYPE_CHECKING:
 _MS: Final = 10**6
 _SECOND: Final = 10**9
 _DAY: Final = 86_400 * _SECOND
+_LEAP_DAY: Final = 31 + 28
 _GAP_FACTOR: Final = 100
 _MIN_GAP: Final = 600 * _SECOND
 """A gap is implausible if it exceeds both this and ``_GAP_FACTOR`` times the rest of the trace."""
@@ -39,6 +42,25 @@ def across_midnight(times: NDArray[Any]) -> NDArray[Any]:
     steps = np.diff(dated)
     is_ordered = len(steps) > 2 and 10 * (steps < 0).sum() <= len(steps) and np.median(np.abs(steps)) < _DAY // 24
     return dated if is_ordered or 2 * np.ptp(dated) < np.ptp(times) else times
+
+
+def across_new_year(times: NDArray[Any]) -> NDArray[Any]:
+    """Correct dates without a year, which were read as those of ``LEAP_YEAR``.
+
+    The year has a 29 February only if a row says so. The trace starts after its longest pause, perhaps in December.
+    """
+    import numpy as np
+
+    since_new_year = times - (date(LEAP_YEAR, 1, 1) - date(1970, 1, 1)).days * _DAY
+    day = since_new_year // _DAY
+    is_leap = bool((day == _LEAP_DAY).any())
+    since_new_year -= _DAY * ((day > _LEAP_DAY) & (not is_leap))
+    year = (365 + is_leap) * _DAY
+
+    ordered = np.sort(since_new_year)
+    pauses = np.diff(ordered, prepend=ordered[-1] - year)
+    corrected: NDArray[Any] = since_new_year + year * (since_new_year < ordered[pauses.argmax()])
+    return corrected
 
 
 def check_gaps(times: NDArray[Any], lines: NDArray[Any], where: Callable[[int], str]) -> None:

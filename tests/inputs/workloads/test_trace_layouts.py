@@ -95,7 +95,7 @@ def test_the_arrival_time_is_found_by_title_and_values(header, template):
         ("a,b", "{iso},{iso}.5", "'a'.*'b'.*workload.time_column"),
         ("time", "04/03/2025 05:06:{n:02}", "t:2: .*workload.time_format"),
         ("time,size", "{n},{n}0MB", "t:4: .*workload.max_size"),
-        ("time,op_count", "{n},1.{n}", "t:3: .*workload.count_column"),
+        ("time,old_size,new_size", "{n},1,2", "'old_size'.*'new_size'.*workload.size_column"),
         ("time,op_count", "{n},9000000", "54,000,000"),
     ],
 )
@@ -252,13 +252,14 @@ def test_a_few_equal_times_are_spread_only_over_a_whole_second(unit, expected):
 def test_each_repetition_arrives_within_its_second(counts):
     counts = [(0, 1), *counts]
     text = "time,op,key,op_count\n" + "".join(f"{s},put,{s},{count}\n" for s, count in counts)
-    times = parse(text, time_resolution="1s").rows["time_ns"]
+    times = parse(text, time_resolution="1s", count_column="op_count").rows["time_ns"]
     assert (times // 10**9).tolist() == sorted(s for s, count in counts for _ in range(count))
     assert (np.diff(times) > 0).all()
 
 
 def test_repetitions_set_the_mix_and_alternate():
-    trace = parse("time,op,key,op_count\n7,put,c,1\n7,get,a,2\n7,get,b,2\n7,put,d,0\n")
+    trace = parse("time,op,key,op_count\n7,put,c,1\n7,get,a,2\n7,get,b,2\n7,put,d,0\n", count_column="op_count")
+    assert "rows with a count of 0: 1" in trace.assumptions
     assert rows(trace) == [(0, "put", 0), (200, "get", 1), (400, "get", 2), (600, "get", 1), (800, "get", 2)]
 
 
@@ -269,7 +270,7 @@ def test_repetitions_set_the_mix_and_alternate():
         ("time", "45720.2500{n}1", "time_unit=days"),
         ("time,weight", "{n},{took}", "count_column"),
         ("time,response_size", "{n},{took}", "size_column"),
-        ("time,old_size,new_size", "{n},1,2", "size_column"),
+        ("time,op_count", "{n},1.{n}", "count_column"),
         ("time,dest_region", "{n},Tokyo", "site_column"),
         ("time,from", "{n},Frankfurt", "site_column"),
         ("time,AnonRegion", "{n},q{n}", "site_map"),
