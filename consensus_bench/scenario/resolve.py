@@ -581,6 +581,11 @@ def best_replica(
     return places.index(place), mean_ms
 
 
+def has_pinned_keys(workload: Workload) -> bool:
+    """Whether the default gives each closed-loop client one private key."""
+    return workload.keys == "conflict" and workload.private_keys is workload.locality is msgspec.UNSET
+
+
 def _with_groups(scenario: Scenario, geography: Geography, grouped: Sequence[Any]) -> tuple[Scenario, Geography]:
     """Check the options of the protocols with groups, and give all protocols the keys and faults that suit those.
 
@@ -598,8 +603,7 @@ def _with_groups(scenario: Scenario, geography: Geography, grouped: Sequence[Any
         meant = f"{100 * workload.locality:g}"
         warn_once(f"--locality is a percentage, so {given} means {given} %; for {meant} %, write --locality {meant}")
 
-    is_pinned = workload.keys == "conflict" and workload.private_keys is msgspec.UNSET
-    if is_pinned and workload.locality is msgspec.UNSET and any(options.groups > 1 for options in grouped):
+    if has_pinned_keys(workload) and any(options.groups > 1 for options in grouped):
         workload = msgspec.structs.replace(workload, private_keys=OPEN_LOOP_PRIVATE_KEYS)
         scenario = msgspec.structs.replace(scenario, workload=workload)
 

@@ -270,11 +270,11 @@ def scenarios_at(
                 {key: changed[key] for key in ("topology", "table", "sites") if key in changed}, error_prefix
             )
             changed["sites"] = sites_for(point["replicas"], topology_of(cluster, load), cluster.sites)
+        if own:
+            changed = merged(changed, own)
         for key in share_keys:
             base = build(changed, error_prefix)
             changed["client_sites"] = with_share(base, topology_of(base, load), key, point[key])
-        if own:
-            changed = merged(changed, own)
         yield point, changed, build(changed, error_prefix), error_prefix
 
 
@@ -353,6 +353,11 @@ def sites_for(count: object, topology: Topology, given: Sequence[str]) -> list[s
 def site_of_share(key: str) -> str:
     """Return the site whose share ``key`` varies, or "" for any other key."""
     return key.removeprefix(_SHARE) if key.startswith(_SHARE) else ""
+
+
+def before_shares(point: Point) -> Point:
+    """Omit a varied share, which divides users that the other keys of ``point`` may move."""
+    return {key: value for key, value in point.items() if not site_of_share(key)} or point
 
 
 def with_share(scenario: Scenario, topology: Topology, key: str, percent: float | str) -> list[str]:

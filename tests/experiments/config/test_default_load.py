@@ -123,12 +123,10 @@ def test_a_scenario_object_without_a_load_gets_the_default():
     assert read_scenario(settings(clients=10)).settings(Scenario, {}).workload.rate == 0
 
 
-def test_each_row_of_a_study_gets_the_rate_and_length_of_its_comparison():
-    sizes = [16, 262_144]
-    study = prepare_study(settings(StudyOptions, protocols="raft", vary={"size": sizes}).data)
+def test_all_rows_of_a_study_get_the_rate_and_length_of_the_slowest_comparison():
+    study = prepare_study(settings(StudyOptions, protocols="raft", vary={"size": [16, 262_144]}).data)
     rows = {(run.scenario.workload.rate, run.scenario.duration) for run in study.runs.values()}
-    assert rows == {(each.workload.rate, each.duration) for each in (settings(size=size) for size in sizes)}
-    assert study.has_default_load and sorted(rate for rate, _ in rows) == [6, 400]
+    assert study.has_default_load and rows == {(6, settings(size=262_144).duration)}
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 The settings come from their declarations. A number, a flag or a choice gets two values by itself, and any other new
 setting fails until ``VALUES`` has two for it. ``OTHER_RUNS`` and ``OTHER_REPORTS`` list what differs on purpose.
+Between a study's rows, only the varied setting differs, and what ``FOLLOWS`` from it.
 """
 
 import json
@@ -12,6 +13,7 @@ from typing import Annotated, NamedTuple, get_args, get_origin
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 from pandas import DataFrame
 
 from consensus_bench.api.running import run_experiment
@@ -26,7 +28,7 @@ from consensus_bench.report.common.outcomes.checks import general_warnings
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.notes import notes_among
-from consensus_bench.scenario.profile_tables import NUMBER_KEYS
+from consensus_bench.scenario.profile_tables import NUMBER_KEYS, resolved
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
 from consensus_bench.simulation.faults import Nemesis
@@ -93,6 +95,27 @@ OTHER_RUNS = dict.fromkeys(["compare:read_by", "compare:raft.reads"], ON_PURPOSE
 OTHER_RUNS |= dict.fromkeys(["failover:leader", "failover:warmup", "failover:background"], ON_PURPOSE("fault time"))
 OTHER_REPORTS = OTHER_RUNS | {"failover:groups": ON_PURPOSE("measure")}
 
+WITH_FAULTS = {"client_timeout": 3000}
+HELD = {  # what the command must be given, because a study holds it equal
+    "sites": {"client_sites": "Virginia,Ohio,Oregon,Dublin,Tokyo"},
+    "witnesses": {"client_sites": FOUR["sites"]},
+    "compare:groups": {"private_keys": 4096},
+    "failover:groups": {"private_keys": 4096},
+    "compare:faults": WITH_FAULTS,
+    "compare:processes": WITH_FAULTS,
+    "compare:fault.delay_ms": WITH_FAULTS,
+    "throughput:faults": WITH_FAULTS,
+}
+LENGTHS = {"duration", "warmup", "least_samples"}
+"""Without faults, these only decide how many samples a row has. A trial also ends by itself."""
+FOLLOWS = {
+    "workload": {"workload"},
+    "workload.preset": {"workload"},
+    "read_percent": {"reads"},
+    "fault.delay_ms": {"faults"},
+    "failover:restart_after": {"faults"},
+}
+
 
 def two_values(field):
     """Return the default and another value, if the type says what that can be."""
@@ -158,7 +181,7 @@ def settings_of(kind, name, entry):
     given = BASE[kind] | (entry[2] if entry[2:] else {})
     if name.startswith("multi-paxos."):
         given["protocols"] = ["multi-paxos", "epaxos"]
-    own = given | ONLY_THE_COMMAND.get(kind, {})
+    own = given | ONLY_THE_COMMAND.get(kind, {}) | HELD.get(f"{kind}:{name}", HELD.get(name, {}))
     return given | {"kind": kind, "vary": {name: entry[:2]}}, own, [flag(kind, name, each, own) for each in entry[:2]]
 
 
@@ -231,6 +254,37 @@ def test_every_setting_has_two_values():
 @pytest.mark.parametrize(("kind", "name", "entry"), [*parameters(OTHER_RUNS, fast=["compare:client_sites"])])
 def test_a_study_plans_the_runs_of_its_command(kind, name, entry):
     assert other_runs(kind, name, entry) == []
+
+
+def flat(table, prefix=""):
+    for key, value in table.items():
+        yield from flat(value, f"{prefix}{key}.") if isinstance(value, dict) else [(prefix + key, repr(value))]
+
+
+@pytest.mark.parametrize(("kind", "name", "entry"), [*parameters((), fast=["compare:size"])])
+def test_rows_differ_only_in_what_varies(kind, name, entry):
+    """Each default is left open: as an open and a closed loop, and with a fault if the kind has none of its own."""
+    given, _, _ = settings_of(kind, name, entry)
+    given = {key: value for key, value in given.items() if key not in ("clients", "duration", "warmup")}
+    setting = SETTINGS[kind].setting(name)
+    own = (setting.into or setting.key if setting else name).rpartition(".")[2]
+    follows = FOLLOWS.get(f"{kind}:{name}", FOLLOWS.get(name, set()))
+    variants = {"compare": [{}, {"clients": 2}, {"faults": "pause:leader@1"}], "failover": [{}, {"clients": 2}]}
+
+    for variant in variants.get(kind, [{}]):
+        study = prepare_study(read_scenario(None).settings(StudyOptions, variant | given).data)
+        first, second = (study.runs[keys[0]].scenario for _, keys in study.points)
+        allowed = {own, *follows}
+        if kind == "failover":
+            allowed |= {"at", "settle", *LENGTHS}
+            first, second = (replace(each, faults=[replace(f, at="") for f in each.faults]) for each in (first, second))
+        elif not (first.is_disturbed or second.is_disturbed):
+            allowed |= LENGTHS
+        if first.workload.rate or kind == "throughput":
+            allowed |= {"private_keys", "think_ms"}  # an open loop rotates its keys anyway, and does not wait
+        one, other = ({*flat(each.identity() | {"profile": resolved(each.profile)})} for each in (first, second))
+        differing = {key for key, _ in one ^ other} - {"profile.name", "profile.source"}
+        assert {key for key in differing if allowed.isdisjoint(key.split("."))} == set(), variant
 
 
 @pytest.mark.xslow

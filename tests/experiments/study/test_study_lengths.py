@@ -34,16 +34,17 @@ def durations(file=None, **given):
     ],
 )
 def test_each_row_gets_the_duration_of_its_comparison(key, values):
-    own = [read_scenario(None).settings(Scenario, ZONES | {key: value}).duration for value in values]
+    users = {"client_sites": "us-east-1a"} if key == "sites" else {}
+    own = [read_scenario(None).settings(Scenario, ZONES | users | {key: value}).duration for value in values]
     assert min(own) < max(own)
-    assert durations(vary={key: values}) == {*own}
+    assert durations(vary={key: values}, **users) == {*own}
 
 
 @pytest.mark.parametrize(
     ("given", "runs_each"), [({}, 9000), ({"kind": "failover", "faults": ["crash:leader", "pause:leader"]}, 18_000)]
 )
 def test_too_many_runs_are_refused_before_any_length_is_chosen(given, runs_each, monkeypatch):
-    monkeypatch.setattr(spec, "study_choices", lambda *_: pytest.fail("visited every combination"))
+    monkeypatch.setattr(spec, "held_drafts", lambda *_: pytest.fail("visited every combination"))
     with pytest.raises(ConfigError, match=f"^{200 * runs_each:,} runs"):
         scenarios(vary={"size": "1:200:1"}, runs=9000, **given)
 

@@ -13,8 +13,8 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.report.document.blocks import Table, tables_in
 from consensus_bench.report.study.curves import Curves, Line, PlotSpec, _styles
 from consensus_bench.report.study.folder import StudyReport, next_command
-from consensus_bench.report.study.notes import moving_clients
 from consensus_bench.report.study.page import parts
+from consensus_bench.report.study.setup import setup_lines
 
 SITES = {"eu-west-1": 100, "ap-northeast-1": 300, "ALL": 150}
 
@@ -151,11 +151,11 @@ def test_the_share_of_reads_is_no_metric_of_reads():
     assert PlotSpec("read_percent").label("read_percent", {}) == "reads, %"
 
 
-@pytest.mark.parametrize(("added", "warnings"), [("us-east-1b", 0), ("eu-west-1", 1)])
-def test_the_zones_of_one_region_have_the_same_users(tmp_path, added, warnings):
+@pytest.mark.parametrize(("added", "lines"), [("us-east-1b", 0), ("eu-west-1", 1)])
+def test_the_zones_of_one_region_have_the_same_users(tmp_path, added, lines):
     sites = {"us-east-1a": 2, "ALL": 2}
     rows = latencies([{"replicas": 1}], sites=sites) + latencies([{"replicas": 2}], sites=sites | {added: 2})
-    assert len([*moving_clients(write(tmp_path, rows))]) == warnings
+    assert sum("users differ" in line for line in setup_lines(write(tmp_path, rows))) == lines
 
 
 @pytest.mark.slow
