@@ -162,6 +162,46 @@ def test_a_large_change_is_listed_although_it_is_not_significant(
     assert all(line.endswith(verdict) for line in map(str.strip, output.splitlines()) if line.startswith("raft"))
 
 
+@pytest.mark.parametrize(
+    ("measure", "factors", "threshold", "status"),
+    [
+        ("p99_ms", [1.2, 1.5, 1.8, 1.3], 1, 3),
+        slow_if(True, "p999_ms", [1.2, 1.5, 1.8, 1.3], 1, 3),
+        slow_if(True, "throughput_ops", [0.9, 0.75, 0.6, 0.85], 1, 3),
+        slow_if(True, "p99_ms", [1.2, 1.5, 1.8, 1.3], 60, 0),
+        slow_if(True, "p99_ms", [0.9, 0.75, 0.6, 0.85], 1, 0),  # faster
+        slow_if(True, "throughput_ops", [1.2, 1.5, 1.8, 1.3], 1, 0),
+        slow_if(True, "p99_ms", [0.9, 1.5, 2, 1.3], 1, 0),  # its interval includes no change
+    ],
+)
+def test_a_probable_regression_is_inconclusive(
+    before: Path, tmp_path: Path, measure: str, factors: list[float], threshold: float, status: int
+) -> None:
+    """Noise in other metrics makes the test too strict for these four seeds."""
+    after = Path(scaled(tmp_path, measure, factors))
+    table = pd.read_csv(after / "summary.csv", dtype={"seed": str})
+    table.loc[table["seed"].isin(["1", "ALL"]), ["mean_ms", "p50_ms", "p90_ms"]] *= 1.001
+    table.to_csv(after / "summary.csv", index=False)
+
+    result = consensus_bench.diff(before, after, threshold=threshold)
+    assert (result.exit_status, result.ok, result.regressions) == (status, status == 0, [])
+    found, output = diff(str(before), str(after), "--threshold", str(threshold))
+    assert (found, "add seeds" in output) == (status, status == 3)
+    assert any(line.strip().endswith("probably worse") for line in output.splitlines()) == (status == 3)
+    rows = json.loads(diff(str(before), str(after), "--threshold", str(threshold), "--json")[1])["changes"]
+    assert (measure in [row["measure"] for row in rows if row["probably_worse"]]) == (status == 3)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_a_much_higher_p99_of_epaxos_does_not_pass(tmp_path: Path) -> None:
+    given = {"protocols": "epaxos", "no_sweeps": True, "jobs": 1}
+    before = consensus_bench.compare(**given, out=tmp_path / "before")
+    after = consensus_bench.compare(**given, options={"epaxos": {"waits_for": "rows"}}, out=tmp_path / "after")
+    assert consensus_bench.diff(before, after).exit_status in (1, 3)
+    assert consensus_bench.diff(after, before).ok and consensus_bench.diff(after, after).ok
+
+
 def study(folder: Path, rows: dict[str, Any]) -> str:
     """Write a study folder with the given result columns, and return its path."""
     (folder / "results").mkdir(parents=True)

@@ -72,6 +72,15 @@ def test_the_last_line_agrees_with_the_exit_status(factor, measures, word, statu
 
 
 @pytest.mark.parametrize(
+    ("before", "p_value", "status"), [(100, 0.03, 3), (0, 0.03, 3), (100, 0.07, 0), (300, 0.03, 0)]
+)
+def test_without_an_interval_of_the_ratio_the_difference_decides(before, p_value, status):
+    interval = Interval(200 / before if before else math.inf, 0, math.inf)
+    changes = [Change({"protocol": "raft"}, name, before, 200, interval) for name in ("downtime_ms", "elect_ms")]
+    assert DiffResult(mark_significant(changes, [p_value, 0.9]), {}, threshold=1).exit_status == status
+
+
+@pytest.mark.parametrize(
     ("p_values", "expected"),
     [
         ([0.03, 0.9, 0.001, 0.035], [True, False, True, True]),  # 0.03 misses 2/4 of 5 %, but 0.035 meets 3/4 of it
