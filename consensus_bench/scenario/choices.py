@@ -1,6 +1,6 @@
 """Chooses what a user leaves open: the load, the length of the runs, and the samples of quiet sites.
 
-The choices follow from the scenario alone. A command and a study's row with the same settings thus get the same.
+The choices follow from the scenario alone. A study's row thus gets those of its command with the same settings.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ def choices(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> C
     """Choose the settings of ``scenario`` that are not ``given``."""
     usual: dict[str, Any] = {}
     if not scenario.states_load(given):
-        rate = default_rate(outline, scenario.workload.size, scenario.highest_default_rate)
+        rate = chosen_rate(scenario, outline)
         usual["workload"] = {"rate": rate}
         scenario = replace(scenario, workload=replace(scenario.workload, rate=rate, think_ms=0.0))
 
@@ -100,6 +100,11 @@ def _sizes(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> di
     if "least_samples" in given:
         return lengths
     return lengths | samples_for_quiet_sites(scenario, outline, lengths)
+
+
+def chosen_rate(scenario: Scenario, outline: Outline) -> float:
+    """Return the rate that the command of ``scenario`` chooses if no load is given."""
+    return default_rate(outline, scenario.workload.size, scenario.highest_default_rate)
 
 
 def default_rate(cluster: Outline | Setup, size: int, highest: float) -> float:

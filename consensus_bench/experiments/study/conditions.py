@@ -7,7 +7,7 @@ from typing import Any
 
 from consensus_bench.contract.registry import has_groups
 from consensus_bench.experiments.study.drafts import Draft
-from consensus_bench.scenario.choices import default_rate
+from consensus_bench.scenario.choices import chosen_rate
 from consensus_bench.scenario.resolve import has_pinned_keys
 from consensus_bench.simulation.workload import OPEN_LOOP_PRIVATE_KEYS
 
@@ -26,11 +26,7 @@ def _holding(drafts: Sequence[Draft], settings: dict[str, Any], applies: Callabl
 
 def _with_lowest_rate(drafts: Sequence[Draft]) -> Sequence[Draft]:
     """Every combination can carry the lowest of their default rates."""
-    rates = {
-        default_rate(draft.outline, draft.scenario.workload.size, draft.scenario.highest_default_rate)
-        for draft in drafts
-        if draft.has_default_load
-    }
+    rates = {chosen_rate(draft.scenario, draft.outline) for draft in drafts if draft.has_default_load}
     if len(rates) < 2:
         return drafts
     return _holding(drafts, {"workload": {"rate": min(rates)}}, lambda draft: draft.has_default_load)

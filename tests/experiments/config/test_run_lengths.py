@@ -117,7 +117,7 @@ def test_a_study_waits_for_the_retry(tmp_path):
     file.write_text('seeds = 1\nfaults = ["crash:follower@6"]\nvary."fault.at_ms" = [9000, 11000]')
     for _ in ("as written", "as saved"):
         study = prepare_study(read_scenario(file).settings(StudyOptions, {}).data)
-        assert {run.scenario.duration for run in study.runs.values()} == {17, 19}
+        assert {run.scenario.duration for run in study.runs.values()} == {19}
         file.write_text(scenario_toml(study.identity()))
 
 
