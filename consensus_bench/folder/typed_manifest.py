@@ -281,8 +281,6 @@ class Manifest(msgspec.Struct, frozen=True):
     """The totals of a soak, or the statistics of election times."""
     simulated: dict[str, list[dict[str, Any]]] = {}
     """The results of ``reproduce``: by experiment, the values of each case."""
-    crashed_share: float = 0.0
-    """The share of the users whose nearest replica the trials of ``crash`` stop, under every protocol."""
     omitted_faults: list[str] = []
 
     @staticmethod

@@ -9,6 +9,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from consensus_bench.measure.ending import Ending
+from consensus_bench.measure.lateness import Lateness
 from consensus_bench.measure.metrics.backlog import Backlog
 from consensus_bench.measure.metrics.lag import Lag
 from consensus_bench.measure.metrics.latency import Latencies
@@ -113,6 +114,8 @@ class FaultImpact(msgspec.Struct, frozen=True):
     repeating: tuple[str, ...] = ()
     """The client sites whose outages repeat."""
     terms: Sequence[Term] = ()
+    lateness: dict[str, Lateness] = {}
+    """By client site."""
 
 
 class Outcome(msgspec.Struct, frozen=True):

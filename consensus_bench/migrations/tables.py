@@ -149,6 +149,14 @@ def migrate_failover(rows: DataFrame, of_surviving_sites: Callable[[], DataFrame
     return rows.fillna(rows[_TRIAL_KEYS].merge(pd.concat([sites, whole]), how="left"))
 
 
+def migrate_harms(rows: DataFrame, of_operations: Callable[[], DataFrame]) -> DataFrame:
+    """Give one fault's trials up to 0.18.0 the numbers of the average user, if ``of_operations`` can compute them."""
+    if rows.reindex(columns=["average_downtime_ms"]).count().any() or not len(computed := of_operations()):
+        return rows
+    aligned = rows[_TRIAL_KEYS].merge(computed, how="left").set_axis(rows.index)
+    return rows.assign(**{name: aligned[name].astype(float) for name in computed.columns.drop(_TRIAL_KEYS)})
+
+
 def migrate_timeline(rows: DataFrame, faults: Sequence[str]) -> DataFrame:
     """Convert a failover experiment's ``timeline.csv``. While there was only one fault, it did not name it."""
     return rows if "fault" in rows else rows.assign(fault=next(iter(faults), ""))

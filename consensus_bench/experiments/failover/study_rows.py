@@ -14,13 +14,13 @@ from consensus_bench.folder.failover import FAILOVER
 from consensus_bench.folder.latency_tables import Row
 from consensus_bench.folder.study import FAULT_LATENCIES, TOLERATED_COLUMN
 from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.harm import sites_with_users
 from consensus_bench.measure.impact import ALL
 from consensus_bench.measure.metrics.election_spread import SPREAD_COLUMN, election_spread_ms
 from consensus_bench.measure.metrics.weighted import mean_of_sites
 from consensus_bench.measure.outcome import FaultImpact, Finished
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import Setup
-from consensus_bench.simulation.faults.kinds import Crash
 
 COLUMNS: Final = (*FAILOVER, TOLERATED_COLUMN, SPREAD_COLUMN, *FAULT_LATENCIES)
 
@@ -44,15 +44,8 @@ def _latencies_by_site(trial: Run, cost: FaultImpact, shares: Mapping[str, float
     fields = FAULT_LATENCIES.values()
     found = {site: [getattr(cost.outages[site], field) for field in fields] for site in trial.sites}
 
-    surviving = _surviving_sites(trial, cost)
+    surviving = sites_with_users(trial, cost) or trial.sites
     weights = [shares.get(site, 1.0) for site in surviving]
     by_column = zip(*(found[site] for site in surviving), strict=True)
     means = (mean_of_sites(column, weights, if_missing="no mean") for column in by_column)
     return found | {ALL: [None if math.isnan(mean) else mean for mean in means]}
-
-
-def _surviving_sites(trial: Run, cost: FaultImpact) -> list[str]:
-    """If all clients crash, they all count, because they may restart."""
-    fault = trial.settings.faults[0]
-    lost = {*cost.fault_sites} & {*trial.replicas} if isinstance(fault, Crash) and fault.clients else set()
-    return [site for site in trial.sites if site not in lost] or [*trial.sites]

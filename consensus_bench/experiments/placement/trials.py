@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from consensus_bench.experiments.failover.stopping import Precision, plan_trials
+from consensus_bench.experiments.failover.stopping import Precision, by_sites, plan_trials
 from consensus_bench.experiments.failover.trial import probed_trials
 from consensus_bench.experiments.placement.simulate import Unfinished, retargeted, scenario_of
 from consensus_bench.folder.plan.conditions import Conditions
@@ -72,7 +72,7 @@ def simulate_losses(lab: Lab, topology: Topology, losses: Sequence[Loss], client
     precision = _PRECISION
     if any(loss.includes_leader and loss.only_median for loss in losses):  # it starts with fewer, but may get as many
         precision = precision._replace(growth=precision.growth * max(1, ELECTION_TRIALS / TRIALS))
-    finished = plan_trials(lab, planned, precision)()
+    finished = plan_trials(lab, planned, precision, by_sites)()
     if lab.has_gaps:
         raise Unfinished
     return [[pair for pair in finished if pair[0].fault == str(number)] for number in range(len(losses))]

@@ -8,7 +8,6 @@ from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES, SURVI
 from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.intervals import quantile
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, with_local_reads
-from consensus_bench.report.common.outcomes.fault_site import MOST_USERS
 from consensus_bench.report.common.outcomes.impact import times_by_seed
 from consensus_bench.report.common.setup.conditions import election_timeouts
 from consensus_bench.report.common.setup.groups import has_several_groups
@@ -52,12 +51,6 @@ def has_surviving_sites(run: ComparisonFolder) -> bool:
     return bool(metrics.isin([surviving_column(run), waiting_column(run)]).any())
 
 
-def shows_crashed_site(run: ComparisonFolder) -> bool:
-    """Its downtime often shows only the client timeout, so it is printed only if most users are there."""
-    is_for_most = run.recorded.crashed_share > MOST_USERS and not has_several_groups(run.recorded)
-    return is_for_most or not has_surviving_sites(run)
-
-
 @remembered
 def silenced_by_workload(run: ComparisonFolder) -> dict[str, list[float]]:
     """Return the surviving sites' downtimes under the user's workload that the trials with unshared keys do not show.
@@ -98,7 +91,7 @@ def headline_crashes(run: ComparisonFolder) -> Frame:
     There are none without that file, or if groups make the run compare waits.
     """
     trials = run.crash_trials
-    if not len(trials) or trials["downtime_ms"].isna().any():
+    if not len(trials) or has_several_groups(run.recorded):
         return trials[:0]
     other_sites, crashed_site, _ = RECOVERIES
     if not trials["metric"].isin([other_sites, SURVIVING_SITES]).any():
@@ -106,6 +99,12 @@ def headline_crashes(run: ComparisonFolder) -> Frame:
     is_loaded = trials["metric"].eq(SURVIVING_SITES)
     is_replaced = trials["protocol"].isin(trials.loc[is_loaded, "protocol"])
     return trials[is_loaded | (trials["metric"].eq(other_sites) & ~is_replaced)]
+
+
+def trials_with_retries(run: ComparisonFolder) -> Frame:
+    """Return the rows of ``crash_trials.csv`` that are trials as in ``failover``."""
+    trials = run.crash_trials
+    return trials[trials["metric"] == RECOVERIES[1]] if len(trials) else trials
 
 
 def times_of(run: ComparisonFolder, column: str) -> Frame:

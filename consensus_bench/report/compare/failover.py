@@ -16,12 +16,12 @@ from consensus_bench.folder.comparison import (
     SURVIVING_WAIT,
     WAITS,
 )
+from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.intervals import quantile
 from consensus_bench.measure.metrics.plausibility import RESPONDS_EARLY
 from consensus_bench.report.common.outcomes.caveats import failover_best_case
 from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE
-from consensus_bench.report.common.outcomes.fault_site import users_at
-from consensus_bench.report.common.outcomes.impact import DOWNTIME
+from consensus_bench.report.common.outcomes.impact import AVERAGE_USER, DOWNTIME, median_trial
 from consensus_bench.report.common.outcomes.verdicts import not_recovering
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.setup.groups import LONGEST_WAIT, has_several_groups
@@ -35,11 +35,11 @@ from consensus_bench.report.compare.crashes import (
     headline_crashes,
     keeps_workload,
     recovery_notes,
-    shows_crashed_site,
     silenced_by_workload,
     surviving_column,
     timed_by_writes,
     times_of,
+    trials_with_retries,
     waiting_column,
 )
 from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
@@ -54,6 +54,7 @@ from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import as_notes, condition
+from consensus_bench.report.ranking import verdict
 from consensus_bench.report.samples import MILESTONES, with_milestones
 from consensus_bench.report.topics.downtime_notes import (
     family_notes,
@@ -64,16 +65,21 @@ from consensus_bench.report.topics.downtime_notes import (
     write_notes,
 )
 from consensus_bench.report.topics.fault_details import before_and_after
+from consensus_bench.report.topics.fault_rule import deciding_rows, point_different_ways
+from consensus_bench.report.topics.fault_trials import by_protocol
 from consensus_bench.report.topics.outage_times import (
     COUNT,
     MAIN,
     PRAISE,
     SECOND_ELECTION,
+    as_ranked,
     doubted,
     explained,
     has_any,
     outcomes,
     phase_rows,
+    site_label,
+    surviving_row,
     tail_of,
     times_row,
 )
@@ -92,30 +98,77 @@ _NAMES: Final = {
     GAPS[1]: ("worst_site", "the worst-hit site", "at the worst-hit site"),
 }
 """The condition, the label and the phrase of the row for each column of the scorecard."""
+_MOST_TRIALS: Final = 0.75
+"""A load lengthens the downtime if its median is beyond this quantile of the trials under a light load."""
 
 
 @remembered
 def failover_topic(run: ComparisonFolder) -> Topic | None:
-    """Judge the surviving sites or, without any, the crashed one. The hot key matters only without a leader."""
-    rows = _rows(run)
-    if not rows:
+    """Judge the crash as ``failover`` does. The probe trials add the surviving sites' tail, and the hot key."""
+    by_column = _rows(run)
+    if not by_column:
         return None
-    (_, first), *others = rows.items()
-    trials = _deciding_trials(run)
-    if not has_only_gaps(run):
-        first = _with_minor_details(explained(first, trials, run.recorded, _time(run)))
-    for name, times_ms in silenced_by_workload(run).items():
-        why = "this workload can stall a surviving site for longer"
-        first = doubted(first, name, why, high=quantile(sorted(times_ms), 0.5))
+    (_, surviving), *others = by_column.items()
+    ruled = _ruled_rows(run)
+    deciding = ruled or [_with_doubts(run, as_ranked(surviving))]  # a folder may lack the average user
+    surviving = surviving if ruled else deciding[0]
 
+    trials = _surviving_trials(run)
+    if not has_only_gaps(run):
+        surviving = _with_minor_details(explained(surviving, trials, run.recorded, _time(run), verdict(deciding).front))
+    at_sites = [surviving, *(row for column, row in others if _NAMES[column] == _AT_CRASH)]
+    further = [replace(row, is_quoted=True) for column, row in others if _is_further(run, column, row)]
+    if ruled and point_different_ways([ruled[0], *at_sites]):
+        at_sites = [replace(row, is_quoted=True) for row in at_sites]
+    average = [replace(row, reasons=surviving.reasons) for row in ruled[:1]]
+
+    rows = (*average, *at_sites, *further, *ruled[1:])
     topic = Topic(
         metric="failover",
-        heading=_heading(run),
+        heading=timed("downtime_ms", timed_by_writes(run), run.recorded),
         praise=PRAISE,
-        rows=(first, *(replace(row, is_quoted=True) for column, row in others if _is_shown(run, column, row))),
+        rows=rows,
+        deciding=(0, len(rows) - 1)[: len(deciding)],
         data={"outcomes": outcomes(trials, run.recorded, _time(run))},
     )
     return with_open_question(replace(topic, notes=tuple(_notes(run, topic))), tail_flag="")
+
+
+@remembered
+def _ruled_rows(run: ComparisonFolder) -> list[Row]:
+    """Return the average user's downtime, and the rise in latency."""
+    rows = [_with_doubts(run, row) for row in deciding_rows(trials_with_retries(run), run.recorded, _statistics(run))]
+    return [*(replace(row, phrase=f"{row.phrase} after a {_crash(run)}") for row in rows[:1]), *rows[1:]]
+
+
+def _with_doubts(run: ComparisonFolder, row: Row) -> Row:
+    for name in too_fast(run):
+        row = doubted(row, name, f"the protocol {RESPONDS_EARLY}", low=0, high=math.inf)
+    for name, extra_ms in _longer_under_workload(run).items():
+        high_ms = row.cells[name][0].high + extra_ms if name in row.cells and row.measures[0].unit == "s" else -math.inf
+        row = doubted(row, name, "this workload stops the surviving sites for longer", high=high_ms)
+    return row
+
+
+def _longer_under_workload(run: ComparisonFolder) -> dict[str, float]:
+    """Return how much longer the surviving sites are down under the user's load than in the trials that decide."""
+    if not keeps_workload(run):
+        return {name: quantile(sorted(times_ms), 0.5) for name, times_ms in silenced_by_workload(run).items()}
+    trials = run.crash_trials.reindex(columns=["protocol", "metric", "downtime_ms", "surviving_sites_ms"])
+    loaded = by_protocol(trials[trials["metric"] == SURVIVING_SITES].dropna(subset="downtime_ms"), run.recorded)
+    light = by_protocol(trials.dropna(subset="surviving_sites_ms"), run.recorded)
+
+    found = {}
+    for name in (name for name in loaded if name in light):
+        loaded_ms = median_trial(loaded[name]["downtime_ms"])
+        light_ms = light[name]["surviving_sites_ms"]
+        if loaded_ms >= light_ms.quantile(_MOST_TRIALS, interpolation="lower") + MIN_EXTRA_GAP_MS:
+            found[name] = loaded_ms - median_trial(light_ms)
+    return found
+
+
+def _crash(run: ComparisonFolder) -> str:
+    return "leader crash" if run.recorded.has_leader else "crash"
 
 
 def _with_minor_details(row: Row) -> Row:
@@ -140,20 +193,42 @@ def _trials(run: ComparisonFolder, column: str) -> Frame:
     return times_of(run, column).rename(columns={"value": _time(run)})
 
 
-def _deciding_trials(run: ComparisonFolder) -> Frame:
+def _surviving_trials(run: ComparisonFolder) -> Frame:
     trials = _trials(run, next(iter(_rows(run))))
     return with_milestones(trials, headline_crashes(run), ["protocol", "seed"]).reindex(columns=[*trials, *MILESTONES])
 
 
 @remembered
 def crash_phase_rows(run: ComparisonFolder) -> list[Row]:
-    """Return the median and the p95 of the first row, with their parts."""
-    return phase_rows(_deciding_trials(run), run.recorded, _time(run)) if _rows(run) else []
+    """Return the median and the p95 of the surviving sites, with their parts."""
+    return phase_rows(_surviving_trials(run), run.recorded, _time(run)) if _rows(run) else []
 
 
 @remembered
 def _rows(run: ComparisonFolder) -> dict[str, Row]:
-    """Return a row for each column of the scorecard that has trials. The first one decides."""
+    """Return a row for each column of the scorecard that has trials, the surviving sites first."""
+    rows: dict[str, Row] = {}
+    for column, trials in _measured(run).items():
+        name, label, phrase = _NAMES[column]
+        rows[column] = times_row(
+            trials,
+            run.recorded,
+            _time(run),
+            condition=name,
+            label=site_label(label, _time(run)),
+            phrase=phrase if rows or _ruled_rows(run) else f"{phrase} after a {_crash(run)}",
+            statistics=_statistics(run),
+            is_ranked=False,
+        )
+    return rows
+
+
+def _statistics(run: ComparisonFolder) -> tuple[str, str]:
+    return "p50", next(map(tail_of, _measured(run).values()), "max")
+
+
+@remembered
+def _measured(run: ComparisonFolder) -> dict[str, Frame]:
     if has_only_gaps(run):
         columns = [*GAPS]
     elif has_several_groups(run.recorded):
@@ -161,43 +236,23 @@ def _rows(run: ComparisonFolder) -> dict[str, Row]:
     else:
         own_workload = [OWN_WORKLOAD] if silenced_by_workload(run) else []
         columns = [surviving_column(run), *own_workload, _CONTENDED, _CRASHED_SITE]
-    measured = {column: trials for column in columns if len(trials := _trials(run, column))}
-
-    crash = "leader crash" if run.recorded.has_leader else "crash"
-    rows: dict[str, Row] = {}
-    for column, trials in measured.items():
-        name, label, phrase = _NAMES[column]
-        row = times_row(
-            trials,
-            run.recorded,
-            _time(run),
-            condition=name,
-            label=label,
-            phrase=phrase if rows else f"{phrase} after a {crash}",
-            statistics=("p50", tail_of(next(iter(measured.values())))),
-            is_ranked=not rows or _NAMES[column] != _AT_CRASH,  # its clients mostly wait for their own timeout
-        )
-        for protocol in too_fast(run):
-            row = doubted(row, protocol, f"the protocol {RESPONDS_EARLY}", low=0, high=math.inf)
-        rows[column] = row
-    return rows
+    return {column: trials for column in columns if len(trials := _trials(run, column))}
 
 
-def _is_shown(run: ComparisonFolder, column: str, row: Row) -> bool:
+def _is_further(run: ComparisonFolder, column: str, row: Row) -> bool:
+    """Whether a row is shown below those of the sites. The hot key matters only without a leader."""
     if _NAMES[column] == _HOT_KEY:
         return bool(run.recorded.leaderless) and has_any(row)
-    return _NAMES[column] != _AT_CRASH or shows_crashed_site(run)
+    return _NAMES[column] != _AT_CRASH
 
 
 def _notes(run: ComparisonFolder, topic: Topic) -> Iterator[str]:
     manifest = run.recorded
-    medians = medians_of(topic.rows[0])
+    medians = medians_of(surviving_row(topic))
     yield from family_notes(manifest, medians)
     yield from write_notes(timed_by_writes(run), manifest)
     yield from setting_notes(manifest, medians)
-    if shows_crashed_site(run) and manifest.crash:
-        if has_surviving_sites(run):
-            yield condition(users_at("the crashed site", manifest.crashed_share))
+    if manifest.crash and not has_surviving_sites(run):
         yield condition(f"At the crashed site, the client timeout is {manifest.crash.client_timeout_ms / 1000:g} s.")
     yield from _deviations(run)
     stalls_ms = scorecard_column(run, _CONTENDED).to_dict()
@@ -213,15 +268,16 @@ def _deviations(run: ComparisonFolder) -> Sequence[str]:
         parts["The surviving sites were"] = deviations_of(run, _OTHER_SITES, beside)
     if has_surviving_sites(run) and keeps_workload(run) and _CONTENDED in measured:
         parts["The hot key was"] = deviations_of(run, _CONTENDED)
-    if shows_crashed_site(run) if has_surviving_sites(run) and keeps_workload(run) else _CRASHED_SITE in measured:
-        parts["The crashed site was"] = deviations_of(run, _CRASHED_SITE)
+    if _CRASHED_SITE in measured:
+        subject = "The average user" if _ruled_rows(run) else "The crashed site"
+        parts[f"{subject} was"] = deviations_of(run, _CRASHED_SITE)
     return deviation_notes(parts, "Measured in separate trials,")
 
 
 @remembered
 def other_failover_topics(run: ComparisonFolder) -> list[Topic]:
     """Return every kind of trial with its number, the phases, and each site's latency."""
-    rows = [replace(row, details=(_trial_counts(row),)) for row in _rows(run).values()]
+    rows = [replace(row, details=(_trial_counts(row),)) for row in (*_rows(run).values(), *_ruled_rows(run))]
     topics = (
         Topic(metric="failover", heading=_heading(run), rows=tuple(rows), deciding=()),
         Topic(metric="failover", heading="by phase", rows=tuple(crash_phase_rows(run)), deciding=()),
@@ -231,7 +287,7 @@ def other_failover_topics(run: ComparisonFolder) -> list[Topic]:
 
 
 def _trial_counts(row: Row) -> Row:
-    cells = {name: (exact(len(median.by_seed)),) for name, (median, _) in row.cells.items()}
+    cells = {name: (exact(len(first.by_seed)),) for name, (first, *_) in row.cells.items()}
     return Row(condition="", label="trials", measures=(COUNT,), cells=cells)
 
 
@@ -253,7 +309,8 @@ def failover_scores(run: ComparisonFolder) -> dict[str, dict[str, float]]:
     else:
         names = [*RECOVERIES, FAILOVER_TAIL, SURVIVING_SITES, SURVIVING_TAIL]
     stored = {name: {str(key): ms for key, ms in scorecard_column(run, name).items()} for name in names}
-    return stored | {name: medians_of(row) for name, row in _rows(run).items()}
+    ruled = {row.measures[0].key: medians_of(row) for row in _ruled_rows(run)}
+    return stored | {name: medians_of(row) for name, row in _rows(run).items()} | ruled
 
 
 def failover_warnings(run: ComparisonFolder) -> list[str]:
@@ -281,6 +338,7 @@ def failover_part(run: ComparisonFolder) -> Part:
     """Build the page's section."""
     timeouts = ", ".join(recovery_notes(run)).capitalize()
     notes = [
+        AVERAGE_USER if _ruled_rows(run) else "",
         LONGEST_WAIT if has_several_groups(run.recorded) else DOWNTIME,
         f"{timeouts}." if timeouts else "",
         "In a leaderless protocol, the replica at the site of --leader crashes. The command "

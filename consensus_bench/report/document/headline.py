@@ -20,7 +20,7 @@ from consensus_bench.report.document.table import (
 )
 from consensus_bench.report.formatting import display_name, display_names
 from consensus_bench.report.model import Measure, Row, Topic
-from consensus_bench.report.ranking import Verdict, favoured, gap, verdict
+from consensus_bench.report.ranking import LuckyMeasure, Verdict, favoured, gap, verdict
 
 _SPOKEN: Final = {0.0: "zero", math.inf: "unbounded"}
 """How a sentence names the values for which a table has a word."""
@@ -118,6 +118,7 @@ def _win(topic: Topic, found: Verdict) -> Iterator[str]:
     ranked = _ranked(topic.deciding_rows)
     reasons = [each for each in ranked if any(each.row is lead.row and each.measure == lead.measure for lead in leads)]
     quoted = [each for each in ranked if each in reasons or each == _ranked([each.row])[0]]
+    quoted = [each for each in quoted if each in reasons or not isinstance(each.measure, LuckyMeasure)]
 
     if len(reasons) > 1:
         claim, reasons = _with_common_condition(_wins(found), reasons)

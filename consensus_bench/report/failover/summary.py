@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -11,6 +12,7 @@ from consensus_bench.contract.text import joined
 from consensus_bench.folder.failover import CONTENDED_PERCENT, TRIALS_FOR_STALLS
 from consensus_bench.measure.metrics.downtime import is_precise
 from consensus_bench.measure.metrics.treatment import missed
+from consensus_bench.migrations.tables import migrate_harms
 from consensus_bench.report.common.outcomes.verdicts import injected_rows
 from consensus_bench.report.common.setup.cluster_lines import cluster_lines
 from consensus_bench.report.common.setup.conditions import hot_key_lines, run_lines
@@ -19,15 +21,17 @@ from consensus_bench.report.document.blocks import Block
 from consensus_bench.report.document.headline import exceptions, headline
 from consensus_bench.report.document.screens import topic_blocks, topic_notes
 from consensus_bench.report.document.table import topic_table
+from consensus_bench.report.failover.operations import harms_of_operations
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.formatting import display_names
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.topics.downtime import downtime_topic, further_rows
+from consensus_bench.report.topics.downtime_notes import timed
 from consensus_bench.report.topics.fault_details import event_rows, new_leader_rows, site_operation_rows
 from consensus_bench.report.topics.fault_trials import FaultTrials
-from consensus_bench.report.topics.outage_times import phase_rows
+from consensus_bench.report.topics.outage_times import phase_rows, surviving_row
 from consensus_bench.simulation.faults.kinds import Crash, MachineFault
 
 
@@ -35,7 +39,7 @@ from consensus_bench.simulation.faults.kinds import Crash, MachineFault
 def fault_trials(run: FailoverResults, fault: str) -> FaultTrials:
     """Return the trials of one of the ``faults``."""
     tested = run.definition(fault)
-    trials = run.trials_of(fault)
+    trials = migrate_harms(run.trials_of(fault), partial(harms_of_operations, run, fault))
     violated = {each.protocol for each in run.recorded.violations}
     log = run.injected[run.injected["fault"] == fault]
     unaffected = {*log.loc[log["kind"] == tested.kind, "protocol"]} - {*trials["protocol"]} - violated
@@ -64,13 +68,14 @@ def detail_topics(run: FailoverResults, fault: str) -> dict[str, Topic]:
     trials = fault_trials(run, fault)
     main = fault_topic(run, fault)
     shown = {(row.condition, row.label) for row in main.rows}
+    at_sites = timed(trials.column, trials.timed_by_writes, run.recorded)
     tables = {
-        "By site": (main.heading, main.by_site),
+        "By site": (at_sites, main.by_site),
         "New leaders": ("leader at the end", [*new_leader_rows(trials, with_latency=True)]),
         "From detection to recovery": ("time after the fault", [*event_rows(trials)]),
-        "Phases": (main.heading, _phase_rows(run, fault) if has_phases(run, fault) else []),
+        "Phases": (at_sites, _phase_rows(run, fault) if has_phases(run, fault) else []),
         "Further measures": (
-            main.heading,
+            at_sites,
             [row for row in further_rows(trials) if (row.condition, row.label) not in shown],
         ),
         "Operations by site": ("longest gap", site_operation_rows(trials)),
@@ -106,7 +111,7 @@ def _beyond_budget(run: FailoverResults, fault: str, topic: Topic) -> Iterator[N
     rough = [
         name for name, each in medians.items() if each.by_seed and not is_precise([*each.by_seed.values()], percent)
     ]
-    if rough and 0 in topic.deciding:
+    if rough:
         yield open_question("trials", f"give the median of {display_names(rough)} within {percent:g} %")
 
     stalls = fault_trials(run, fault).whole.groupby("protocol")["key_stall_ms"].agg(["count", "min"])
@@ -137,8 +142,8 @@ def findings(run: FailoverResults) -> list[Block]:
 
 
 def _brief(topic: Topic) -> Topic:
-    """Keep the first row, that of the fault's site, and those that the headline rests on or names."""
-    named = [topic.rows[0], *topic.deciding_rows, *(row for row, _ in exceptions(topic))]
+    """Keep the rows of the surviving sites and the fault's site, and those that the headline rests on or names."""
+    named = [surviving_row(topic), *topic.deciding_rows, *(row for row, _ in exceptions(topic))]
     named += [row for row in topic.rows if row.condition == "fault_site"]
     kept = [index for index, row in enumerate(topic.rows) if row in named or row.is_quoted]
     rows = (

@@ -13,7 +13,6 @@ from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.outage_causes import usual_cause
 from consensus_bench.measure.metrics.tails import TRIALS_FOR_P95, unequal_tails
 from consensus_bench.report.common.outcomes.caveats import with_local_reads
-from consensus_bench.report.common.outcomes.fault_site import MOST_USERS, share_at_fault, users_at
 from consensus_bench.report.common.outcomes.impact import FAULT_SITE, median_trial, worst_per_trial
 from consensus_bench.report.common.outcomes.trials import (
     SATURATES,
@@ -29,6 +28,7 @@ from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.fault_trials import FaultTrials, by_protocol
+from consensus_bench.report.topics.outage_times import surviving_row
 from consensus_bench.report.topics.real_code import failover_caveats, imdea_caveats, leader_disk_caveats
 from consensus_bench.simulation.faults.kinds import AdminCommand
 
@@ -39,7 +39,7 @@ NEARLY: Final = 0.9
 def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
     """Yield the sentences below the ``topic`` of these ``trials``."""
     manifest = trials.manifest
-    medians = medians_of(topic.rows[0])
+    medians = medians_of(surviving_row(topic))
     stalls_ms = {name: own["key_stall_ms"].max() for name, own in by_protocol(trials.whole, manifest).items()}
     if not trials.sites:
         yield condition("No client survives.")
@@ -53,15 +53,11 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
     if trials.whole["end_state"].eq("unsettled").any():
         yield condition("Some trials ended before the latency had settled.", "raise --duration or --settle.")
 
-    all_sites = trials.rows[trials.rows["site"].isin(trials.sites)]
-    if len(trials.groups) > 1 and (share := share_at_fault(all_sites, trials.shares)) > MOST_USERS:
-        yield condition(users_at(FAULT_SITE, share))
-
     is_crash = trials.fault.kind == "crash"  # real code was measured under no other fault
     caveats = [
         *(failover_caveats(manifest, medians, stalls_ms) if is_crash else ()),
         *imdea_caveats(manifest, medians),
-        *leader_disk_caveats(manifest, verdict(topic.rows[:1]).front, [msgspec.to_builtins(trials.fault)]),
+        *leader_disk_caveats(manifest, verdict(topic.deciding_rows).front, [msgspec.to_builtins(trials.fault)]),
     ]
     yield from as_notes(caveats, "caveat")
 
@@ -114,7 +110,7 @@ def with_open_question(topic: Topic, tail_flag: str = f"--runs {TRIALS_FOR_P95}"
 
 def _undecided(topic: Topic) -> tuple[str, list[str]]:
     """More trials settle no median between two outcomes, and show no tail where every trial takes equally long."""
-    cells = {name: cell for name, cell in topic.rows[0].cells.items() if name not in topic.data["outcomes"]}
+    cells = {name: cell for name, cell in surviving_row(topic).cells.items() if name not in topic.data["outcomes"]}
     times = {name: [*cell[0].by_seed.values()] or [0] for name, cell in cells.items()}
     duels = verdict(topic.deciding_rows).duels
 
@@ -149,7 +145,7 @@ def _waits(trials: FaultTrials) -> Iterator[Note]:
     shares = (is_lost & (whole["downtime_ms"] < NEARLY * timeout_ms)).groupby(whole["protocol"]).mean()
     least = 0 if isinstance(trials.fault, AdminCommand) else 0.5
     if names := [name for name in own if shares.get(name, 0) > least]:
-        yield condition(f"Lost requests{_under(names, own)} wait for the client timeout of {timeout_ms / 1000:g} s.")
+        yield condition(f"Some requests{_under(names, own)} outlast the client timeout of {timeout_ms / 1000:g} s.")
 
     retries_at_once = getattr(trials.fault, "connections", "") == "close" and not has_measured_causes(trials.rows)
     if FAULT_SITE in trials.groups and not retries_at_once:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -17,12 +17,11 @@ from consensus_bench.report.common.outcomes.downtime_phases import PARTS, PHASES
 from consensus_bench.report.common.outcomes.impact import downtime
 from consensus_bench.report.estimates import NOT_MEASURED, exact, of_trials
 from consensus_bench.report.frames import Frame, Series
-from consensus_bench.report.model import Estimate, Measure, Row
-from consensus_bench.report.ranking import verdict
+from consensus_bench.report.model import Estimate, Measure, Row, Topic
 from consensus_bench.report.topics.fault_trials import by_protocol, by_seed
 
 MAIN: Final = "failover"
-"""The condition of the sites that decide, and of whole trials."""
+"""The condition of the average user, of the surviving sites, and of whole trials."""
 SECOND_ELECTION: Final = "second_election"
 PRAISE: Final = ("fares best", "fare best")
 TIME: Final = Measure(
@@ -37,6 +36,7 @@ PERCENT: Final = Measure(
     unit="%",
 )
 _QUANTILES: Final = {"p50": ("median", 0.5), "p95": ("p95", 0.95), "max": ("worst", 1.0)}
+_AT_SITES: Final = ("downtime_p50_ms", "longest_wait_p50_ms")
 _ELECTS: Final = ("elects a leader", "elect a leader")
 _RARELY: Final = 0.1
 _USUALLY: Final = 0.75
@@ -76,6 +76,22 @@ def times_row(
         for name, own in by_protocol(trials.dropna(subset=column), manifest).items()
     }
     return Row(condition=condition, label=label, phrase=phrase, measures=measures, cells=cells)
+
+
+def as_ranked(row: Row) -> Row:
+    """Rank a row of times by its median."""
+    median, *others = row.measures
+    return replace(row, measures=(replace(median, better="lower"), *others))
+
+
+def site_label(where: str, column: str) -> str:
+    """Name the row of some sites in a table of downtimes."""
+    return where if column == "downtime_ms" else f"{where}, longest wait"
+
+
+def surviving_row(topic: Topic) -> Row:
+    """Return the row of the surviving sites or, if there are none, of the sites that stand in."""
+    return next((row for row in topic.rows if row.measures[0].key in _AT_SITES), topic.rows[0])
 
 
 def spread_ms(manifest: Manifest, protocol: str) -> float:
@@ -119,20 +135,18 @@ def has_any(row: Row) -> bool:
     return any(first.value > 0 for first, *_ in row.cells.values())
 
 
-def explained(row: Row, trials: Frame, manifest: Manifest, column: str) -> Row:
-    """Add the parts of the median, and count the trials for which it does not speak."""
-    times = trials[column]
-    has_outage = count_row(trials, times > 0, manifest, "outage", "trials with an outage", "there is an outage")
-    at_times = [name for name, (some, of) in has_outage.cells.items() if _RARELY <= some.value / of.value <= _USUALLY]
-    for name in at_times:
-        mean_ms = times[trials["protocol"] == name].mean()
-        row = doubted(row, name, "only some trials have an outage", low=0, high=mean_ms)
+def explained(row: Row, trials: Frame, manifest: Manifest, column: str, front: Collection[str]) -> Row:
+    """Add the parts of the median, and count the trials for which it does not speak. The ``front`` fares best."""
+    has_outage = count_row(
+        trials, trials[column] > 0, manifest, "outage", "trials with an outage", "there is an outage"
+    )
+    is_untypical = any(_RARELY <= some.value / of.value <= _USUALLY for some, of in has_outage.cells.values())
 
     details = [*_parts(trials, manifest)] if column == "downtime_ms" else []
     reasons = dict.fromkeys(_electing(row, details), _ELECTS)
-    details += [has_outage] if at_times else []
+    details += [has_outage] if is_untypical else []
     details += filter(has_any, _unusual_trials(trials, manifest, column))
-    details += _long_outages(row, trials, manifest, column)
+    details += _long_outages(trials, manifest, column, front)
     return replace(row, details=(*details, *row.details), reasons=reasons)
 
 
@@ -143,7 +157,7 @@ def _electing(row: Row, parts: Sequence[Row]) -> list[str]:
     return [name for name, ms in spent_ms.items() if ms > row.cells[name][0].value / 2]
 
 
-def _long_outages(row: Row, trials: Frame, manifest: Manifest, column: str) -> Iterator[Row]:
+def _long_outages(trials: Frame, manifest: Manifest, column: str, front: Collection[str]) -> Iterator[Row]:
     """Count the outages beyond a rival's p95, if they are significantly more. They can break a tie at the top."""
     times = {name: [*own[column].dropna()] for name, own in by_protocol(trials, manifest).items()}
     tails = [tail for tail in unequal_tails(times) if tail.is_significant]
@@ -151,7 +165,7 @@ def _long_outages(row: Row, trials: Frame, manifest: Manifest, column: str) -> I
         slow = {tail.slow for tail in tails if tail.quick == quick}
         own = trials[trials["protocol"].isin([quick, *slow])]
         limit = f"over {downtime(long_ms)} s"
-        event = f"the outage lasts {limit}" if slow.intersection(verdict([row]).front) else ""
+        event = f"the outage lasts {limit}" if slow.intersection(front) else ""
         yield count_row(own, own[column] > long_ms, manifest, f"long_outage_vs_{quick}", f"trials {limit}", event)
 
 

@@ -5,15 +5,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final
 
 from consensus_bench.report.frames import Frame, Series
 
 ON_FAULTY_LINKS: Final = "on_faulty_links"
 """The column that the trials of a link fault around one replica have: whether the fault names the site's nearest."""
-MOST_USERS: Final = 0.5
-"""If a larger share of the users is at the fault's site, a verdict on the other sites must say so."""
 _FAR_SLOWER: Final = 2
 """The site of a fault gets its own latency rows if it ends up this many times as slow as before, and as the others."""
 
@@ -43,20 +40,6 @@ def with_and_without_fault(rows: Frame, name: str) -> dict[str, Frame]:
     if is_hit.nunique() == 2:
         return {name: rows[~is_hit], f"{name}, with the fault": rows[is_hit]}
     return {name: rows} if len(rows) else {}
-
-
-def share_at_fault(rows: Frame, shares: Mapping[str, float]) -> float:
-    """Return the share of the users at the fault's site, in the trial in which it is the lowest."""
-    users = rows["site"].map(shares).astype(float).fillna(1)
-    trials = [rows["protocol"], rows["seed"]]
-    hit = users.where(_at_fault(rows), 0)
-    return float((hit.groupby(trials).sum() / users.groupby(trials).sum()).min())
-
-
-def users_at(place: str, share: float) -> str:
-    """Say which ``share`` of the users is at the ``place`` of a fault. Only all of them are "100 %"."""
-    percent = 100 if share == 1 else min(100 * share, 99)
-    return f"{percent:.0f} % of the users are at {place}."
 
 
 def _at_fault(rows: Frame) -> Series:

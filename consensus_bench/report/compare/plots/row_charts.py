@@ -102,7 +102,8 @@ def range_caption(run: ComparisonFolder) -> str:
 def failover(run: ComparisonFolder) -> RowChart:
     """Show the trials behind the scorecard's downtimes."""
     topic = failover_topic(run)
-    return RowChart(topic.rows if topic else (), f"{_outage(run)} after a crash, s", run.protocols, "trials")
+    rows = [row for row in topic.rows if row.measures[0].unit == "s"] if topic else []
+    return RowChart(rows, "downtime after a crash, s", run.protocols, "trials")
 
 
 def downtime_by_phase(run: ComparisonFolder) -> RowChart:

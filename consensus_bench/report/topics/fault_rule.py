@@ -1,0 +1,91 @@
+"""The two rows that decide between protocols under any fault (docs/measures.md#the-verdict-on-a-fault).
+
+``trials`` has a row per protocol and seed, with the columns of the average user's ``Harm``.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from itertools import permutations
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.report.estimates import mean_of_trials
+from consensus_bench.report.frames import Frame
+from consensus_bench.report.model import Row
+from consensus_bench.report.ranking import LuckyMeasure, favoured
+from consensus_bench.report.topics.fault_trials import by_protocol, by_seed
+from consensus_bench.report.topics.outage_times import MAIN, as_ranked, doubted, times_row
+
+AVERAGE: Final = "average_downtime_ms"
+_RISE: Final = LuckyMeasure(
+    key="latency_rise_ms", name="rise", noun="rise in latency", number=rounded, unit="ms", words={0: "none"},
+    better="lower", resolution=10, alike=0.05, paired="sign", is_optional=True,
+)  # fmt: skip
+_STILL_DOWN: Final = "some users are still down or late at the end"
+_FEWER_USERS: Final = 0.05
+"""Chance can make the mean shares of the users who are still down differ by this much."""
+
+
+def deciding_rows(trials: Frame, manifest: Manifest, statistics: Sequence[str]) -> list[Row]:
+    """Return the average user's downtime and, if it was measured, the rise in latency. Without trials, return none."""
+    trials = trials.reindex(columns=[*dict.fromkeys([*trials.columns, AVERAGE])]).dropna(subset=AVERAGE)
+    if not len(trials):
+        return []
+    own = by_protocol(trials, manifest)
+    rows = [row for row in (_downtime_row(trials, manifest, statistics), _rise_row(trials, manifest)) if row.cells]
+    for name in own:
+        rivals = [rival for rival in manifest.protocols if _may_be_flattered(own[name], own.get(rival))]
+        rivals = [rival for rival in rivals if rival != name]
+        rows = [doubted(row, name, _STILL_DOWN, high=math.inf, rivals=rivals) for row in rows]
+    return rows
+
+
+def _downtime_row(trials: Frame, manifest: Manifest, statistics: Sequence[str]) -> Row:
+    """A lead needs no share of the larger value, because a client timeout adds the same time to both."""
+    row = times_row(
+        trials,
+        manifest,
+        AVERAGE,
+        condition=MAIN,
+        label="the average user",
+        phrase="for the average user",
+        statistics=statistics,
+    )
+    cells = {}
+    for name, own in by_protocol(trials, manifest).items():
+        cut_short_ms = own.loc[own["down_at_end_share"] > 0, AVERAGE].min()
+        cells[name] = tuple(replace(each, is_least=bool(cut_short_ms <= each.value)) for each in row.cells[name])
+    measures = tuple(replace(each, noun=f"{each.name} downtime", least=0) for each in row.measures)
+    return replace(row, measures=measures, cells=cells)
+
+
+def _rise_row(trials: Frame, manifest: Manifest) -> Row:
+    own = by_protocol(trials.dropna(subset=_RISE.key), manifest)
+    cells = {name: (mean_of_trials(by_seed(rows, _RISE.key)),) for name, rows in own.items()}
+    return Row(condition=MAIN, label="latency rises by", measures=(_RISE,), cells=cells)
+
+
+def _may_be_flattered(ours: Frame, theirs: Frame | None) -> bool:
+    """Whether the end of the trials cuts more off our downtime than off a rival's, which may have no trials."""
+    down = ours["down_at_end_share"]
+    if theirs is None or down.min() == 1:
+        return bool(down.mean() > 0)
+    rival_down = theirs["down_at_end_share"]
+    if down.mean() > rival_down.mean() + _FEWER_USERS or down.min() > rival_down.max():
+        return True
+    unobserved_ms = theirs["observed_ms"].median() - ours["observed_ms"].median()
+    return bool(min(down.mean(), rival_down.mean()) * unobserved_ms >= MIN_EXTRA_GAP_MS / 2)
+
+
+def point_different_ways(rows: Sequence[Row]) -> bool:
+    """Whether one protocol has the shorter median in one of ``rows``, and its rival in another."""
+    ahead = set()
+    for row in rows:
+        ahead |= {pair for pair in permutations(row.cells, 2) if favoured(as_ranked(row), 0, pair) == pair[:1]}
+    return any((rival, name) in ahead for name, rival in ahead)
