@@ -19,6 +19,11 @@ def test_the_table_matches_its_csv_file(tmp_path):
     assert page.read_bytes() == (ROOT / "docs/validation.md").read_bytes()
 
 
+def test_diff_is_seldom_inconclusive_between_equal_settings():
+    [row] = pd.read_csv(calibration.DATA).query("metric == 'Status 3'").itertuples()
+    assert row.found <= 0.15 * row.experiments
+
+
 @pytest.mark.parametrize(("difference", "found"), [(0, 4), (0.1, 4), (0.6, 6)])
 def test_an_outlier_wins_falsely_and_hides_a_difference(difference, found):
     pool = [pd.DataFrame({"max_throughput_ops": [ops]}) for ops in (100, 100, 200)]
