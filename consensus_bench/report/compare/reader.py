@@ -8,7 +8,7 @@ from pathlib import Path
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.compare import summary
 from consensus_bench.report.compare.confidence import latency_samples
-from consensus_bench.report.compare.crashes import headline_crashes, recovery_notes
+from consensus_bench.report.compare.crashes import headline_crashes, recovery_notes, trials_with_retries
 from consensus_bench.report.compare.details import detail_topics
 from consensus_bench.report.compare.deviations import sweep_deviation_lines
 from consensus_bench.report.compare.page.step_by_step import critical_path_figure
@@ -29,6 +29,7 @@ from consensus_bench.report.samples import (
     WithThroughputs,
     crash_times,
     printed_searches,
+    with_average_user,
     with_milestones,
 )
 
@@ -72,6 +73,7 @@ class ComparisonRun(RunWithFigures, WithLatencies, WithThroughputs, WithDowntime
 
     def trial_rows(self) -> Frame:
         times = crash_times(self.scorecard_samples, is_complete=self.recorded.complete)
+        times = with_average_user(times, trials_with_retries(self), ["protocol", "seed"])
         if times["downtime_ms"].isna().all():  # the phases belong to that column's trials
             return times
         return with_milestones(times, headline_crashes(self), ["protocol", "seed"])
