@@ -35,6 +35,7 @@ def command(folders: tuple[str, ...], out: str | None, as_json: bool, quiet: boo
 def _report(folders: tuple[str, ...], out: str | None, *, as_json: bool, quiet: bool, details: bool) -> None:
     from consensus_bench.api.deferred_reports import write_folder_report
     from consensus_bench.api.kinds import kind_at
+    from consensus_bench.folder.integrity import check_tables
     from consensus_bench.folder.manifest_file import read_manifest
     from consensus_bench.folder.typed_manifest import Manifest
     from consensus_bench.report.compare.write import write_comparison
@@ -44,6 +45,7 @@ def _report(folders: tuple[str, ...], out: str | None, *, as_json: bool, quiet: 
     first = Path(folders[0])
     if len(folders) > 1:
         for folder in folders:
+            check_tables(Path(folder))
             load(folder)
     target = None if out is None else _checked_folder(out)
 

@@ -2,9 +2,8 @@
 
 ``check_output`` reports conflicts before any work starts. ``writing`` stages the new files and checks again before
 moving them into place, which protects files created in the meantime. Each folder records the checksums of its generated
-files, so edited files are protected too. A file without a recorded checksum may be replaced only if ``signatures.py``
-recognises it as output of this program. A generated file is replaced only by one of the same kind, and only through
-the folder that records it, so that one command never destroys the results of another.
+files (known_files.py), so edited files are protected too. A generated file is replaced only by one of the same kind,
+and only through the folder that records it, so that one command never destroys the results of another.
 """
 
 from __future__ import annotations
@@ -12,21 +11,20 @@ from __future__ import annotations
 import errno
 import os
 import shutil
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
-from hashlib import file_digest, sha256
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
+from tempfile import mkdtemp
 from typing import Final, TypeGuard
 from uuid import uuid4
 
-import msgspec
-
 from consensus_bench.contract.errors import ConfigError
+from consensus_bench.files.checksums import sha256_of
+from consensus_bench.files.known_files import CHECKSUMS, checksums_text, is_generated, known_files
+from consensus_bench.files.lock import holding
 from consensus_bench.files.reading import path_exists
-from consensus_bench.files.signatures import has_signature, is_trace, output_kind
+from consensus_bench.files.signatures import MANIFEST, is_trace, output_kind
 
-CHECKSUMS: Final = ".consensus-bench.sums"
 REPORT: Final = ("report.html", "report.md")
 RESULTS_CSV: Final = "results.csv"
 BENCHMARK_REPORT: Final = (*REPORT, RESULTS_CSV)
@@ -38,16 +36,11 @@ MAX_NAMED: Final = 4
 _MAX_DEPTH: Final = 2
 """A generated file is at most this many levels below its folder, as ``figures/load.svg`` is."""
 _NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-
-
-class _Checksums(msgspec.Struct):
-    """The SHA-256 checksums of the generated files, by relative path.
-
-    While a file is being replaced, both its old and its new checksum are listed, so either is recognised after a crash.
-    """
-
-    sha256: dict[str, list[str]]
-    format: int = 1
+_LOCK: Final = f"{CHECKSUMS}.lock"
+"""Held while a folder's files or staging folders change."""
+_STAGING: Final = ".consensus-bench.staging-"
+_IN_USE: Final = "lock"
+"""Held in a staging folder by the process that fills it."""
 
 
 def images(*names: str) -> tuple[str, ...]:
@@ -92,34 +85,62 @@ def writing(folder: Path, obsolete: Iterable[str] = ()) -> Iterator[Path]:
     with _reporting_os_errors(folder):
         _check_folder(folder)
         folder.mkdir(parents=True, exist_ok=True)
-        with TemporaryDirectory(prefix=".staging-", dir=folder) as stage:
-            yield Path(stage)
-            publish(Path(stage), folder, obsolete)
+        with _staging(folder) as stage:
+            yield stage
+            publish(stage, folder, obsolete)
 
 
-def publish(stage: Path, folder: Path, obsolete: Iterable[str] = ()) -> None:
-    """Move the files in ``stage`` to ``folder``.
+@contextmanager
+def _staging(folder: Path) -> Iterator[Path]:
+    """Yield a temporary folder inside ``folder``, and remove those that killed processes have left."""
+    with ExitStack() as in_use:
+        with holding(folder / _LOCK, LOCK_TIMEOUT_S):
+            _remove_unused_staging(folder)
+            own = Path(mkdtemp(prefix=_STAGING, dir=folder))
+            in_use.callback(shutil.rmtree, own, ignore_errors=True)
+            in_use.enter_context(holding(own / _IN_USE))
+        (own / "files").mkdir()
+        yield own / "files"
+
+
+def _remove_unused_staging(folder: Path) -> None:
+    for other in folder.glob(f"{_STAGING}*"):
+        with suppress(ConfigError, OSError):  # its process is still using it, or is just removing it
+            with holding(other / _IN_USE):
+                pass
+            shutil.rmtree(other)
+
+
+def remove(folder: Path, names: Iterable[str]) -> None:
+    """Delete those of the files ``names`` that are generated and unchanged."""
+    if existing := [name for name in names if (folder / name).exists()]:
+        with writing(folder, obsolete=existing):
+            pass
+
+
+def publish(stage: Path, folder: Path, obsolete: Iterable[str] = ()) -> list[str]:
+    """Move the files in ``stage`` to ``folder``, and return their names.
 
     Raises ``ConfigError`` before moving anything if a user's file would be replaced. A file listed in ``obsolete`` is
     deleted if ``stage`` has no replacement for it and it still matches its recorded checksum.
     """
     staged = (path for path in stage.rglob("*") if path.is_file() and path.name != CHECKSUMS)
-    new_digests = {path.relative_to(stage).as_posix(): _sha256(path) for path in staged}
-    with _reporting_os_errors(folder), _locked(folder):
+    new_digests = {path.relative_to(stage).as_posix(): sha256_of(path) for path in staged}
+    with _reporting_os_errors(folder), holding(folder / _LOCK, LOCK_TIMEOUT_S):
         for subfolder in {(folder / name).parent for name in new_digests}:
             _check_folder(subfolder)
 
         existing = [name for name in new_digests if os.path.lexists(folder / name)]
-        old_digests = {name: _sha256(folder / name) for name in existing if (folder / name).is_file()}
+        old_digests = {name: sha256_of(folder / name) for name in existing if (folder / name).is_file()}
         replaced = [name for name in existing if old_digests.get(name) != new_digests[name]]
         _check_overwrite(folder, replaced)
         for name in replaced:
             _check_kind(folder / name, output_kind(stage / name))
 
-        recorded_digests = _checksums(folder)
-        unreplaced = [name for name in obsolete if name not in new_digests]
+        recorded_digests = known_files(folder)
+        unreplaced = [name for name in dict.fromkeys(obsolete) if name not in new_digests]
         deleted = [
-            name for name in unreplaced if name in recorded_digests and _is_generated(folder, name, recorded_digests)
+            name for name in unreplaced if name in recorded_digests and is_generated(folder, name, recorded_digests)
         ]
 
         # Record both checksums first, so that either version of a file counts as generated after an interruption.
@@ -132,9 +153,13 @@ def publish(stage: Path, folder: Path, obsolete: Iterable[str] = ()) -> None:
         for name in deleted:
             (folder / name).unlink()
             recorded_digests.pop(name, None)
+        for subfolder in {(folder / name).parent for name in deleted} - {folder}:
+            with suppress(OSError):  # it holds other files
+                subfolder.rmdir()
 
         new_versions = {name: [digest] for name, digest in new_digests.items()}
         _record(folder, recorded_digests | new_versions)
+    return sorted(new_digests)
 
 
 @contextmanager
@@ -159,16 +184,19 @@ def write_atomically(path: Path, data: bytes) -> None:
 
 
 def _check_overwrite(folder: Path, names: Collection[str]) -> None:
-    known = _checksums(folder)
-    if foreign := sorted(name for name in names if not _is_generated(folder, name, known)):
-        more = f" and {len(foreign) - MAX_NAMED} more" if len(foreign) > MAX_NAMED else ""
-        raise ConfigError(
-            f"out '{folder}': contains unrelated files; choose another folder or move {', '.join(foreign[:MAX_NAMED])}"
-            f"{more} (edited, or not written by consensus-bench)"
-        )
-    if not (folder / "manifest.json").exists():  # a run inside another one owns its files
+    known = known_files(folder)
+    if not (folder / MANIFEST).exists():  # a run inside another one owns its files
         for name in (name for name in names if name not in known):
             _check_owner(folder.resolve() / name, folder.resolve().parents)
+    if foreign := sorted(name for name in names if not is_generated(folder, name, known)):
+        more = f" and {len(foreign) - MAX_NAMED} more" if len(foreign) > MAX_NAMED else ""
+        cause = "edited, damaged or not written by consensus-bench"
+        if not (folder / CHECKSUMS).exists():
+            cause += f", or {CHECKSUMS} was lost"
+        raise ConfigError(
+            f"out '{folder}': contains unrelated files; choose another folder or move {', '.join(foreign[:MAX_NAMED])}"
+            f"{more} ({cause})"
+        )
 
 
 def _check_kind(path: Path, kind: str) -> None:
@@ -179,17 +207,8 @@ def _check_kind(path: Path, kind: str) -> None:
 def _check_owner(path: Path, folders: Sequence[Path]) -> None:
     """Raise ``ConfigError`` if one of ``folders``, the nearest first, records ``path`` among its generated files."""
     for folder in folders[:_MAX_DEPTH]:
-        if path.relative_to(folder).as_posix() in _checksums(folder):
+        if path.relative_to(folder).as_posix() in known_files(folder):
             raise ConfigError(f"{path}: belongs to the results in {folder}; write elsewhere")
-
-
-def _is_generated(folder: Path, name: str, known: Mapping[str, list[str]]) -> bool:
-    path = folder / name
-    if path.is_symlink() or not path.is_file():
-        return False
-    if name not in known:
-        return has_signature(path)
-    return _sha256(path) in known[name] or _sha256_with_lf(path) in known[name]
 
 
 def _check_folder(folder: Path) -> None:
@@ -201,44 +220,8 @@ def _check_folder(folder: Path) -> None:
         raise ConfigError(f"out '{folder}': cannot be written: Permission denied")
 
 
-def _sha256(path: Path) -> str:
-    with path.open("rb") as file:
-        return file_digest(file, "sha256").hexdigest()
-
-
-def _sha256_with_lf(path: Path) -> str:
-    """The checksum that ``path`` had before Git on Windows converted its line endings."""
-    digest = sha256()
-    with path.open("rb") as file:
-        for line in file:
-            digest.update(line.replace(b"\r\n", b"\n"))
-    return digest.hexdigest()
-
-
-def _checksums(folder: Path) -> dict[str, list[str]]:
-    try:
-        return msgspec.json.decode((folder / CHECKSUMS).read_bytes(), type=_Checksums).sha256
-    except FileNotFoundError:
-        return {}
-    except ValueError, msgspec.MsgspecError:
-        raise ConfigError(f"{folder / CHECKSUMS}: is not a list of checksums; move or delete it") from None
-
-
 def _record(folder: Path, digests: dict[str, list[str]]) -> None:
-    with atomic(folder / CHECKSUMS) as new:
-        new.write_bytes(msgspec.json.format(msgspec.json.encode(_Checksums(digests), order="sorted"), indent=1) + b"\n")
-
-
-@contextmanager
-def _locked(folder: Path) -> Iterator[None]:
-    """Serialize updates of the checksum file. A soft lock works on network file systems and is removed on release."""
-    from filelock import SoftFileLock, Timeout
-
-    try:
-        with SoftFileLock(folder / f"{CHECKSUMS}.lock", timeout=LOCK_TIMEOUT_S):
-            yield
-    except Timeout as error:
-        raise ConfigError(f"out '{folder}': is locked; if no other run is active, delete {error.lock_file}") from None
+    write_atomically(folder / CHECKSUMS, checksums_text(digests))
 
 
 @contextmanager

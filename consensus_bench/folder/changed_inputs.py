@@ -6,7 +6,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypeAlias
 
-from consensus_bench.files.input_records import INDEX, at_place, read_records
+from consensus_bench.contract import ConfigError
+from consensus_bench.files.checksums import matches, sha256_of
+from consensus_bench.files.input_records import INDEX, Record, at_place, read_records
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.inputs.latency.loading import topology_names
 from consensus_bench.inputs.workloads.records import recorded_trace
@@ -41,6 +43,29 @@ def changed_inputs(before: Path, after: Path) -> dict[str, tuple[Any, Any]]:
             where, first, second = differences[0]
             found[f"{each.kind}.content ({each.given}, {where})"] = (first, second)
     return found
+
+
+def check_same_data(folder: Path, stage: Path) -> None:
+    """Raise ``ConfigError`` if the result in ``folder`` comes from other input data than ``stage`` records.
+
+    A file may differ in what was not simulated.
+    """
+    former = read_records(folder) if read_manifest(folder) else {}
+    for name, record in read_records(stage).items():
+        earlier = former.get(name, record)
+        if earlier.sha256 != record.sha256 and not _has_same_values(earlier, record, folder, stage):
+            raise ConfigError(
+                f"out '{folder}': holds a different run (the data in {name} have changed); choose another folder or "
+                "remove this one"
+            )
+
+
+def _has_same_values(earlier: Record, record: Record, folder: Path, stage: Path) -> bool:
+    """The requests of a trace are recorded in a file beside the index."""
+    names = [each.values["requests"] for each in record.readings if "requests" in each.values]
+    requests = [Path(INDEX).with_name(name) for name in names]
+    has_same_requests = all(matches(folder / file, [sha256_of(stage / file)]) for file in requests)
+    return bool(record.readings) and earlier.readings == record.readings and has_same_requests
 
 
 def _trace_checksum(each: Input, manifest: Mapping[str, Any]) -> str:

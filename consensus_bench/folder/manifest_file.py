@@ -7,15 +7,18 @@ from typing import Any, Final
 
 import msgspec
 
+from consensus_bench.files.checksums import sealed
 from consensus_bench.files.input_records import with_masked_places
 from consensus_bench.files.output import check_output, write_atomically
+from consensus_bench.files.signatures import MANIFEST
 from consensus_bench.migrations.manifests import migrate_manifest
 from consensus_bench.scenario.input_names import with_texts, without_directories
 
-MANIFEST: Final = "manifest.json"
 SCENARIO_FILE: Final = "scenario.toml"
 DEFAULT_LOAD: Final = "has_default_load"
 """This key of a manifest is true if the command chose a rate, because the user gave no load."""
+SIZING_LIMITS: Final = "sizing_limits"
+"""This key of a manifest has the limits that made the runs longer or more, if any did."""
 
 
 class Violation(msgspec.Struct, frozen=True):
@@ -36,7 +39,7 @@ def write_manifest(folder: Path, manifest: dict[str, Any]) -> None:
     manifest = without_directories(manifest, manifest.get("scenario", {}))
     if violations:  # their commands must run
         manifest["violations"] = violations
-    write_atomically(folder / MANIFEST, msgspec.json.format(msgspec.json.encode(manifest), indent=1) + b"\n")
+    write_atomically(folder / MANIFEST, msgspec.json.format(msgspec.json.encode(sealed(manifest)), indent=1) + b"\n")
 
 
 def read_manifest(folder: Path) -> dict[str, Any] | None:

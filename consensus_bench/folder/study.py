@@ -179,7 +179,10 @@ def read_pooled(folder: Path) -> DataFrame | None:
 
 def _stored_plan(folder: Path) -> RunPlan | None:
     file = folder / PLAN_FILE
-    return msgspec.msgpack.decode(file.read_bytes(), type=RunPlan) if file.exists() else None
+    plan = read_run(file, RunPlan)
+    if plan is None and file.exists():
+        raise ConfigError(f"{file}: is damaged; {how_to_finish(folder)}")
+    return plan
 
 
 def unfinished_runs(folder: Path) -> int:

@@ -15,7 +15,7 @@ from typing import Any, Protocol, Self, TypeAlias
 import msgspec
 
 from consensus_bench.files.output import atomic, write_atomically
-from consensus_bench.folder.stored_runs import read_run, warn_of_damage
+from consensus_bench.folder.stored_runs import operations_file, read_run, run_bytes
 from consensus_bench.folder.tables import Tables
 from consensus_bench.lab.pool import cancelled, reusing_workers
 from consensus_bench.lab.workers import Call, Processes, Workers
@@ -204,8 +204,8 @@ class Lab:
 class Store:
     """The finished simulations in the folder ``path``, by a hash of input and code. Without one, it remembers nothing.
 
-    ``KEY.msgpack`` holds a result, in MessagePack because JSON cannot represent infinity. ``KEY.npy`` may hold a run's
-    operations. The result is written last and atomically. One that cannot be read counts as missing.
+    ``KEY.msgpack`` holds a result, and ``KEY.npy`` may hold a run's operations. The result is written last and
+    atomically. One whose files are damaged counts as missing.
     """
 
     path: Path | None = None
@@ -225,12 +225,12 @@ class Store:
         """Return the outcome of ``run``, and simulate it first if it is missing."""
         outcome = self.result(run.key, Outcome, lambda: self._simulated(run))
         if outcome and self.path and outcome.source:
-            return msgspec.structs.replace(outcome, source=self._operations_file(run.key))
+            return msgspec.structs.replace(outcome, source=operations_file(self.file(run.key)))
         return outcome
 
     def result[R](self, key: str, kind: type[R], compute: Callable[[], R]) -> R | None:
         """Like ``outcome``, for a simulation that is no ``Run``. ``key`` must cover all inputs of ``compute``."""
-        found = self._recalled(key, kind)
+        found = read_run(self.file(key), kind) if self.path else None
         if found is not None:
             return found
         if self.is_closed:
@@ -239,7 +239,8 @@ class Store:
 
         found = compute()
         if self.path:
-            write_atomically(self.file(key), msgspec.msgpack.encode(found))
+            has_operations = isinstance(found, Outcome) and bool(found.source)
+            write_atomically(self.file(key), run_bytes(self.file(key), found, has_operations=has_operations))
         return found
 
     def file(self, key: str) -> Path:
@@ -257,25 +258,10 @@ class Store:
         if self.path is None:
             return outcome
 
-        with atomic(self._operations_file(run.key)) as new, new.open("wb") as file:
+        with atomic(operations_file(self.file(run.key))) as new, new.open("wb") as file:
             writer: Any = SimpleNamespace(write=file.write)  # given a real file, NumPy hides why a write failed
             np.save(writer, outcome.operations.array)
         return msgspec.structs.replace(outcome, source=True)
-
-    def _recalled[R](self, key: str, kind: type[R]) -> R | None:
-        found = read_run(self.file(key), kind) if self.path else None
-        if isinstance(found, Outcome) and found.source:
-            import numpy as np
-
-            try:
-                np.load(self._operations_file(key))
-            except ValueError, EOFError, FileNotFoundError:
-                warn_of_damage(self._operations_file(key))
-                return None
-        return found
-
-    def _operations_file(self, key: str) -> Path:
-        return self.file(key).with_suffix(".npy")
 
 
 class Batch[T: Task, R]:

@@ -6,13 +6,17 @@ import copyreg
 import dis
 import gc
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from enum import Enum
+from functools import partial
+from importlib import import_module
+from importlib.util import resolve_name
 from inspect import getattr_static, isdatadescriptor
 from logging import Logger
 from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType, NoneType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, TypeAlias
 
 _PLAIN: Final = (NoneType, bool, int, float, str, bytes)
 _BOOKKEEPING: Final = frozenset({
@@ -25,20 +29,31 @@ _PADDING: Final = ("PUSH_NULL", "NOP", "EXTENDED_ARG")
 """The same text compiles to more or fewer of these instructions in a notebook's cell than in a file."""
 _LOOKAHEAD: Final = 20
 """How many instructions after a global may select one of its fields."""
+_IMPORTERS: Final = frozenset({"import_module", "__import__"})
+
+_Parts: TypeAlias = Callable[[Any, object], Sequence[object]]
+
+
+class Imported(NamedTuple):
+    """A class or function from one import of the user's ``modules``. Inside ``active``, they are that import's."""
+
+    value: object
+    modules: Collection[str] = ()
+    active: Callable[[], AbstractContextManager[object]] = nullcontext
 
 
 def alike(live: object, saved: object) -> bool:
     """Whether the two have equal code and values, including all that their code can reach."""
-    return all(ours is theirs or _is_equal(ours, theirs) for ours, theirs in _leaves(live, saved, _parts))
+    return all(ours is theirs or _is_equal(ours, theirs) for ours, theirs in _leaves(live, saved, _parts, _parts))
 
 
-def common_values(one: object, other: object) -> Iterator[object]:
+def common_values(one: Imported, other: Imported) -> Iterator[object]:
     """Yield the plain values that two imports of a class or function both use, and the names of what they share.
 
     What differs between them, such as the time of the import, is left out. So is a shared metaclass, because that of
     ``Replica`` depends on the engine.
     """
-    for ours, theirs in _leaves(one, other, _data):
+    for ours, theirs in _leaves(one.value, other.value, partial(_data, one), partial(_data, other)):
         if _is_equal(ours, theirs):
             yield ours
         elif ours is theirs and not _is_metaclass(ours):
@@ -53,9 +68,7 @@ def _is_equal(ours: object, theirs: object) -> bool:
     return type(ours) in _PLAIN and repr(ours) == repr(theirs)
 
 
-def _leaves(
-    one: object, other: object, parts: Callable[[Any, object], Sequence[object]]
-) -> Iterator[tuple[object, object]]:
+def _leaves(one: object, other: object, of_one: _Parts, of_other: _Parts) -> Iterator[tuple[object, object]]:
     """Take both apart side by side. Yield each pair that is plain, is one object, or differs in its number of parts."""
     compared: dict[tuple[int, int], object] = {}  # holds each pair, so that its ids are not reused
     todo = [(one, other)]
@@ -68,19 +81,24 @@ def _leaves(
             continue
 
         compared[id(ours), id(theirs)] = ours, theirs
-        our_parts = parts(ours, theirs)
-        their_parts = parts(theirs, ours)
+        our_parts = of_one(ours, theirs)
+        their_parts = of_other(theirs, ours)
         if len(our_parts) == len(their_parts):
             todo += [*zip(our_parts, their_parts, strict=True), (type(ours), type(theirs))]
         else:
             yield ours, theirs
 
 
-def _data(value: Any, other: object) -> Sequence[object]:
+def _data(source: Imported, value: Any, other: object) -> Sequence[object]:
     """Like ``_parts``, but without what depends on the version of Python: instructions, and what it adds to a class."""
     if isinstance(value, FunctionType):
-        used = sorted(dict(_globals_read(value.__code__, value.__globals__)).items())
-        return _place(value.__code__), used, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)
+        code, scope = value.__code__, value.__globals__
+        with source.active():
+            used = sorted(dict([*_globals_read(code, scope), *_imports_made(code, scope, source.modules)]).items())
+        return _place(code), used, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value)
+    if isinstance(value, ModuleType):
+        with source.active():
+            return [(name, _global(name, vars(value))) for name in sorted(vars(value)) if name[:2] != "__"]
     if isinstance(value, type):
         own = {name: item for name, item in vars(value).items() if name[:2] != "__" or isinstance(item, FunctionType)}
         return value.__name__, value.__bases__, dict(sorted(own.items())), getattr(value, "__struct_defaults__", ())
@@ -103,7 +121,37 @@ def _globals_read(code: CodeType, scope: dict[str, Any]) -> Iterator[tuple[str, 
         if isinstance(each.argval, CodeType):
             yield from _globals_read(each.argval, scope)
         elif each.opname in ("LOAD_GLOBAL", "LOAD_NAME") and each.argval in scope and each.argval[:2] != "__":
-            yield _field_read(each.argval, scope[each.argval], steps[number + 1 : number + _LOOKAHEAD])
+            yield _field_read(each.argval, _global(each.argval, scope), steps[number + 1 : number + _LOOKAHEAD])
+
+
+def _global(name: str, scope: dict[str, Any]) -> object:
+    """Read a global as code does. Until then, ``scope`` has only a placeholder for a lazy import."""
+    with suppress(Exception):  # the import may fail in any way, in code that never runs
+        return eval(name, scope)  # noqa: S307 (only a name)
+    return None
+
+
+def _imports_made(code: CodeType, scope: dict[str, Any], own: Collection[str]) -> Iterator[tuple[str, object]]:
+    """Yield what ``code`` imports from the user's ``own`` modules while it runs, each after its dotted name."""
+    for name, attributes in _imports_in(code):
+        with suppress(Exception):  # as in ``_global``
+            if (absolute := resolve_name(name, scope.get("__package__"))) in own:
+                module = __import__(absolute, fromlist=attributes) if attributes else import_module(absolute)
+                found = {f".{each}": getattr(module, each) for each in attributes} or {"": module}
+                yield from ((f"import {absolute}{each}", value) for each, value in found.items())
+
+
+def _imports_in(code: CodeType) -> Iterator[tuple[str, tuple[str, ...]]]:
+    """Yield each module that ``code`` may import, with the names that it takes from it."""
+    steps = [each for each in dis.get_instructions(code) if each.opname not in _PADDING]
+    for number, each in enumerate(steps):
+        if isinstance(each.argval, CodeType):
+            yield from _imports_in(each.argval)
+        elif each.opname == "IMPORT_NAME":
+            level, attributes = (step.argval for step in steps[number - 2 : number])
+            yield "." * level + each.argval, attributes or ()
+        elif each.opname == "LOAD_CONST" and isinstance(each.argval, str) and _IMPORTERS & {*code.co_names}:
+            yield each.argval, ()
 
 
 def _field_read(name: str, value: Any, steps: Sequence[dis.Instruction]) -> tuple[str, object]:

@@ -1,13 +1,14 @@
-"""Lets one process at a time write to a folder. The operating system releases a lock however its process exits."""
+"""Lets one process at a time write to a folder."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.files.lock import holding
 from consensus_bench.files.output import lacks_space, write_error
 
 _WHOLE: Final = ".consensus-bench.lock"
@@ -26,12 +27,12 @@ def locked(folder: Path, shard: tuple[int, int] = (1, 1)) -> Iterator[None]:
         try:
             folder.mkdir(parents=True, exist_ok=True)
             if shard[1] > 1:
-                with _holding(folder / _WHOLE, _PATIENCE_S):
-                    stack.enter_context(_holding(folder / _OF_SHARD.format("{}-of-{}".format(*shard))))
+                with holding(folder / _WHOLE, _PATIENCE_S):
+                    stack.enter_context(holding(folder / _OF_SHARD.format("{}-of-{}".format(*shard))))
             else:
-                stack.enter_context(_holding(folder / _WHOLE))
+                stack.enter_context(holding(folder / _WHOLE))
                 for file in folder.glob(_OF_SHARD.format("*")):
-                    with _holding(file):  # which succeeds only if that shard was killed
+                    with holding(file):  # which succeeds only if that shard was killed
                         pass
         except OSError as error:
             raise write_error(folder, error) from error
@@ -51,21 +52,3 @@ def is_unlocked(folder: Path) -> bool:
             return True
     except ConfigError:
         return False
-
-
-@contextmanager
-def _holding(file: Path, timeout_s: float = 0) -> Iterator[None]:
-    from filelock import FileLock, Timeout
-
-    lock = FileLock(file, timeout=timeout_s)
-    try:
-        lock.acquire()
-    except Timeout as error:
-        advice = "wait for it or choose another folder"
-        raise ConfigError(f"out '{file.parent}': is locked by another process; {advice}") from error
-    try:
-        yield
-    finally:
-        with suppress(OSError):  # on Windows, filelock deletes it
-            file.unlink()
-        lock.release()

@@ -1,12 +1,14 @@
 """The life cycle of an experiment's folder: claim it, run or resume the experiment, and publish its tables.
 
-An interrupted folder with the same scenario and code is resumed. A complete one is reused only if ``out`` names it.
+An interrupted folder with the same scenario and code is resumed. A complete one is reused only if ``out`` names it,
+all its files are intact, and it runs only shipped code.
 Until it is complete, ``.parts`` holds the store. The tables are written at the end, followed by the manifest, which
 records whether the folder is complete. The claim, ``.parts/run.json``, says whose it is until the command has ended.
 """
 
 from __future__ import annotations
 
+import glob
 import os
 import shutil
 import time
@@ -23,35 +25,46 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.phases import phase
 from consensus_bench.contract.user_code import pinned, snapshots
-from consensus_bench.files.output import check_output, publish, write_atomically, write_error
-from consensus_bench.files.reading import path_exists
+from consensus_bench.files.known_files import result_files
+from consensus_bench.files.output import check_output, publish, write_error
+from consensus_bench.folder.changed_inputs import check_same_data
 from consensus_bench.folder.etcd_database import warn_of_database
-from consensus_bench.folder.files import PROCESS_FILES, RUNS
-from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, Violation, read_manifest, write_manifest
-from consensus_bench.folder.other_releases import how_to_continue, other_release, this_release
-from consensus_bench.folder.saved_settings import is_only_restated
+from consensus_bench.folder.files import PROCESS_FILES, RUNS, derived_files
+from consensus_bench.folder.integrity import altered_files, check_manifest, listing
+from consensus_bench.folder.manifest_file import SCENARIO_FILE, SIZING_LIMITS, Violation, read_manifest, write_manifest
+from consensus_bench.folder.other_releases import this_release
 from consensus_bench.folder.tables import Results, Tables, write_tables
 from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.claim import (
+    CLAIM_FILE,
+    FOLDER,
+    STORED_RUNS,
+    Claim,
+    check_folder_matches,
+    different,
+    other_writer,
+    read_claim,
+    write_claim,
+)
 from consensus_bench.lab.cluster import ClusterFailed
-from consensus_bench.lab.in_memory import is_same_setting
 from consensus_bench.lab.lab import Lab, Notify, Progress, Simulator, Store, silent
 from consensus_bench.lab.lock import is_unlocked, locked
 from consensus_bench.lab.manifest import RunOutcome
-from consensus_bench.lab.provenance import code_state, versions
+from consensus_bench.lab.provenance import code_state, specs_of, versions
 from consensus_bench.lab.workers import Processes, Workers
 from consensus_bench.measure.limits import Limit, LimitCaveats
 from consensus_bench.measure.simulate import simulate
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+from consensus_bench.scenario.choices import raised_by_limits
+from consensus_bench.scenario.foreign_code import has_foreign_code
 from consensus_bench.scenario.ignored import ignored_settings, warn_of
-from consensus_bench.scenario.input_names import with_given_names, without_directories
+from consensus_bench.scenario.input_names import with_given_names
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.scenario_file import saved_text
 
-FOLDER: Final = ".parts"
-_CLAIM: Final = "run.json"
-_STORE_FILES: Final = ("*.msgpack", "*.npy", "*.new")
-_FILES: Final = (*_STORE_FILES, _CLAIM)
+_STORE_FILES: Final = (*STORED_RUNS, "*.new")
+_FILES: Final = (*_STORE_FILES, CLAIM_FILE)
 _reporting: Final[ContextVar[list[OutputFolder] | None]] = ContextVar("reporting", default=None)
 """Inside ``resuming_reports``, the folders that were used."""
 
@@ -95,9 +108,16 @@ def run_scenario(
     warn_of_database(setup)
 
     saved: Tables = {SCENARIO_FILE: saved_text(scenario)}
-    inputs = UsedInputs.of(setup)
     folder = OutputFolder(
-        scenario.name, scenario.identity(), code_state(setup), scenario.out, files, saved=saved, inputs=inputs
+        scenario.name,
+        scenario.identity(),
+        code_state(setup),
+        scenario.out,
+        files,
+        saved=saved,
+        record_inputs=partial(UsedInputs.of(setup).write, scenario.identity()),
+        specs=specs_of(setup),
+        sizing_limits=scenario.limits if raised_by_limits(scenario) else (),
     )
     workers = Processes(scenario.jobs)
     return conduct(partial(experiment, setup), folder, workers, progress, notify, folder.draft).outcome
@@ -182,15 +202,6 @@ class Folder[R](Protocol):
         ...
 
 
-class Claim(msgspec.Struct, frozen=True):
-    """Identifies the experiment that owns a folder. ``code`` is the hash of the source code."""
-
-    scenario: dict[str, Any]
-    code: str
-    created: str
-    release: str = ""
-
-
 @contextmanager
 def resuming_reports() -> Iterator[None]:
     """Let complete folders keep their claims until the block succeeds.
@@ -216,7 +227,8 @@ class OutputFolder:
 
     ``scenario`` and ``code["sha256"]`` identify the experiment. ``out`` overrides the default folder, which is named
     after the time and ``name``. ``files`` lists all possible outputs. ``saved`` are the files that describe the
-    scenario, and ``inputs`` are recorded for a repeat without the user's files.
+    scenario, and ``record_inputs`` stages its input data. ``specs`` are the protocols and processes.
+    ``sizing_limits`` have made the runs longer or more.
     """
 
     def __init__(
@@ -228,18 +240,24 @@ class OutputFolder:
         files: Sequence[str] = (),
         *,
         saved: Tables | None = None,
-        inputs: UsedInputs | None = None,
+        record_inputs: Callable[[Path, Path], None] = lambda _stage, _folder: None,
+        specs: Iterable[str] = (),
+        sizing_limits: Sequence[str] = (),
         simulator: Simulator = simulate,
     ) -> None:
         self._name = name
         self._code = code
         self._files = files
         self._saved = saved or {}
-        self._inputs = inputs
+        self._record_inputs = record_inputs
         self._simulator = simulator
-        self._claim = Claim(scenario, code["sha256"], datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ"), this_release())
+        self._has_foreign_code = has_foreign_code(specs)
+        """No hash covers all that such code loads, so its complete results are never reused."""
+        created = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        self._claim = Claim(scenario, code["sha256"], created, this_release(), tuple(sizing_limits))
         self._started = time.monotonic()
         self._written: Tables = {}
+        self._published: set[str] = set()
 
         self.path = Path(out) if out else self._unfinished() or new_folder(name)
         self._parts = self.path / FOLDER
@@ -247,14 +265,15 @@ class OutputFolder:
         """Holds the new files until they are published."""
 
         reporting = _reporting.get()
-        self._obsolete_parts = _FILES if out or reporting is None else _STORE_FILES
+        keeps_claim = reporting is not None and not (out or self._has_foreign_code)
+        self._obsolete_parts = _STORE_FILES if keeps_claim else _FILES
         if reporting is not None:
             reporting.append(self)
 
     def _unfinished(self) -> Path | None:
         """Find the newest unlocked folder in ``results/runs`` with an interrupted run of this scenario and code."""
         return next(
-            (each for each in named_folders(self._name) if self._owns(_claim(each)) and is_unlocked(each)), None
+            (each for each in named_folders(self._name) if self._owns(read_claim(each)) and is_unlocked(each)), None
         )
 
     def _owns(self, claim: Claim | None) -> bool:
@@ -262,40 +281,52 @@ class OutputFolder:
         return claim is not None and claim.code == own.code and not different(claim.scenario, own.scenario)
 
     def is_complete(self) -> bool:
-        return self._has_all_results()
+        return not self._has_foreign_code and self._has_all_results()
 
     def _has_all_results(self) -> bool:
+        check_manifest(self.path)
         manifest = read_manifest(self.path) or {}
         code = manifest.get("code")
         if not (isinstance(code, dict) and code.get("sha256") == self._claim.code and manifest["complete"]):
             return False
-        return with_given_names(manifest["scenario"]) == with_given_names(self._claim.scenario)
+        is_same = with_given_names(manifest["scenario"]) == with_given_names(self._claim.scenario)
+        return is_same and not altered_files(self.path)
 
     @contextmanager
     def opened(self) -> Iterator[Store]:
         scenario = self._claim.scenario
         check_folder_matches(self.path, scenario)
-        check_output(self.path, *self._files, *(PROCESS_FILES if scenario.get("processes") else ()))
+        check_output(self.path, *self._outputs(), *map(glob.escape, altered_files(self.path)))
 
         with locked(self.path):
             check_folder_matches(self.path, scenario)  # the folder may have changed before the lock was acquired
-            self._take_over()
-            shutil.rmtree(self.stage, ignore_errors=True)  # left over from a killed process
-            self.stage.mkdir()
             try:
-                if self._inputs:
-                    self._inputs.write(scenario, self.stage, self.path)
-                write_tables(self.stage, self._saved)
+                self._stage_settings()
+                self._take_over()
                 yield Store(self._parts, self._claim.code, self._simulator)
             finally:
                 self._tidy()
+
+    def _outputs(self) -> list[str]:
+        return [*self._files, *(PROCESS_FILES if self._claim.scenario.get("processes") else ())]
+
+    def _stage_settings(self) -> None:
+        """Stage the scenario and its input data. Raises ``ConfigError`` if the folder has a result of other data."""
+        shutil.rmtree(self.stage, ignore_errors=True)  # left over from a killed process
+        try:
+            self.stage.mkdir(parents=True)
+        except OSError as error:
+            raise write_error(self.path, error) from error
+        self._record_inputs(self.stage, self.path)
+        check_same_data(self.path, self.stage)
+        write_tables(self.stage, self._saved)
 
     def release(self) -> None:
         """Remove the claim of a complete folder, and whatever a killed process left of its store."""
         if not self._parts.exists():
             return
         with suppress(ConfigError), locked(self.path):  # unless another process has taken the folder since
-            if self._owns(_claim(self.path) or self._claim) and self._has_all_results():
+            if self._owns(read_claim(self.path) or self._claim) and self._has_all_results():
                 self._clear(_FILES)
                 self._tidy()
 
@@ -306,18 +337,14 @@ class OutputFolder:
 
     def _take_over(self) -> None:
         """Continue this experiment's store. One that other code wrote is discarded."""
-        known = _claim(self.path)
+        known = read_claim(self.path)
         if known and self._owns(known):
             self._claim = known
         else:
-            if known and (release := _other_writer(self.path)):
+            if known and (release := other_writer(self.path)):
                 warn_once(f"{self.path}: {release} began this run, so it starts again")
             self._clear(_FILES)
-        try:
-            self._parts.mkdir(exist_ok=True)
-            write_atomically(self._parts / _CLAIM, msgspec.json.encode(without_directories(self._claim, {})))
-        except OSError as error:
-            raise write_error(self.path, error) from error
+        write_claim(self.path, self._claim)
 
     def _clear(self, patterns: Iterable[str]) -> None:
         for pattern in patterns:
@@ -331,20 +358,23 @@ class OutputFolder:
         self._written |= new
         return self.stage
 
+    def publish(self, *beside: str) -> None:
+        """Move the staged files into the folder at once. They and the files ``beside`` them belong to the result."""
+        self._published.update(publish(self.stage, self.path), beside)
+
     def finish(self, results: Results | None, lab: Lab) -> None:
         """Publish the tables and then the manifest. A complete folder needs its store no longer.
 
-        The complete results of other code stay whole until the new ones are complete too.
+        Former complete results stay whole until the new ones are complete too. Then nothing remains of them.
         """
         is_complete = not lab.is_closed
         if not is_complete and (read_manifest(self.path) or {}).get("complete"):
             return
         if results is None:
-            publish(self.stage, self.path)
+            self.publish()
             return
 
-        obsolete = [file for file in self._files if file.endswith(".csv")]  # which must not pass for this run's
-        publish(self.draft(results.tables), self.path, obsolete)
+        self._published.update(publish(self.draft(results.tables), self.path, self._former_files()))
         manifest = {
             "format": MANIFEST_FORMAT,
             "name": self._name,
@@ -356,87 +386,17 @@ class OutputFolder:
             "code": {"version": this_release(), **self._code},
             "versions": versions(),
             "scenario": self._claim.scenario,
+            **({SIZING_LIMITS: self._claim.sizing_limits} if self._claim.sizing_limits else {}),
         }
-        write_manifest(self.path, manifest | results.manifest)
+        write_manifest(self.path, manifest | results.manifest | listing(self.path, self._published))
         if is_complete:
             self._clear(self._obsolete_parts)
 
-
-def _claim(folder: Path) -> Claim | None:
-    try:
-        return msgspec.json.decode((folder / FOLDER / _CLAIM).read_bytes(), type=Claim)
-    except FileNotFoundError, NotADirectoryError, msgspec.MsgspecError:
-        return None
-
-
-def check_folder_matches(folder: Path, scenario: dict[str, Any]) -> None:
-    """Raise ``ConfigError`` unless ``folder`` is unused or belongs to ``scenario``."""
-    try:
-        if path_exists(folder) and not folder.is_dir():
-            raise ConfigError(f"out '{folder}': is a file; expected a folder")
-    except OSError as error:  # an invalid file name
-        raise ConfigError(f"out '{folder}': cannot be a folder: {error.strerror}; choose another path") from error
-
-    claim = _claim(folder)
-    manifest = read_manifest(folder)
-    outputs = [MANIFEST]
-    if claim is None:
-        outputs += [f"{FOLDER}/{name}" for name in _FILES if name != "*.new"]
-    check_output(folder, *outputs)
-    for page in ("report.html", "plan.html"):  # of a result whose settings are unknown
-        if claim is None and manifest is None and (folder / page).exists():
-            raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {page}")
-
-    if claim:
-        stored = claim.scenario
-    elif manifest:
-        stored = manifest["scenario"]
-    else:
-        stored = scenario
-
-    differences = different(stored, scenario)
-    if manifest and claim is None:
-        differences = [key for key in differences if not is_only_restated(key, folder, manifest, scenario)]
-    if differences:
-        raise _different_run_error(folder, manifest, differences)
-
-
-def _different_run_error(folder: Path, manifest: dict[str, Any] | None, differences: Iterable[str]) -> ConfigError:
-    detail = f" (it differs in {', '.join(differences)})"
-    advice = "choose another folder or remove this one"
-
-    release = _other_writer(folder)
-    if release:
-        # The records of these kinds differ between releases even for the same input.
-        is_opaque = manifest is None or manifest.get("kind") in ("elections", "reproduce")
-        if is_opaque:
-            detail = ""
-        detail = f", written by {release}{detail}"
-        advice = how_to_continue(folder, manifest or {})
-    return ConfigError(f"out '{folder}': holds a different run{detail}; {advice}")
-
-
-def check_has_tables(folder: Path) -> None:
-    """Raise ``ConfigError`` if the run in ``folder`` is in progress, or was killed before it wrote any table."""
-    if read_manifest(folder) is None and _claim(folder) is not None:
-        release = _other_writer(folder)
-        advice = f"{release} began it; {how_to_continue(folder, {})}" if release else "repeat its command to resume"
-        raise ConfigError(f"{folder}: the run has no results yet; {advice}")
-
-
-def _other_writer(folder: Path) -> str:
-    """Name the release that last wrote to ``folder``, unless it was this one."""
-    claim = _claim(folder)
-    manifest = read_manifest(folder)
-    if claim is not None and claim.release:
-        return other_release({"code": {"version": claim.release}})
-    return "" if claim is None and manifest is None else other_release(manifest or {})
-
-
-def different(a: dict[str, Any], b: dict[str, Any]) -> list[str]:
-    """The keys in which two scenarios differ. A copy that stands in for a missing file counts as that file."""
-    a, b = with_given_names(a), with_given_names(b)
-    return sorted(key for key in {*a, *b} if not is_same_setting(a.get(key), b.get(key)))
+    def _former_files(self) -> set[str]:
+        """Name the files that a former result, or its report, may have left."""
+        outputs = (file for pattern in self._outputs() for file in self.path.glob(pattern))
+        names = {file.relative_to(self.path).as_posix() for file in outputs}
+        return {*names, *result_files(read_manifest(self.path) or {}), *derived_files(self.path)} - self._published
 
 
 def named_folders(name: str) -> list[Path]:

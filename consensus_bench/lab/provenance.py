@@ -35,6 +35,11 @@ def code_hash(setup: Setup) -> str:
     return sha256("\n".join([sources, repr(matrix), *inputs]).encode()).hexdigest()
 
 
+def specs_of(setup: Setup) -> list[str]:
+    """Return the protocols and processes that ``setup`` runs."""
+    return [*(entry.spec for entry in setup.entries), *setup.scenario.processes]
+
+
 def process_snapshots(specs: Iterable[str]) -> dict[str, Snapshot]:
     """Return the source code of the user's SimPy processes in ``specs``. The shipped examples are omitted."""
     targets = set()

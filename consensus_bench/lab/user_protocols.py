@@ -27,7 +27,7 @@ from consensus_bench.folder.files import RUNS
 from consensus_bench.inputs.manual import with_installed_examples
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.in_memory import IN_MEMORY, hold
-from consensus_bench.lab.likeness import alike, common_values
+from consensus_bench.lab.likeness import Imported, alike, common_values
 
 CLASSES: Final = RUNS / "protocols"
 """The folder for classes that were extracted from a notebook or script."""
@@ -84,7 +84,7 @@ def reproduces(spec: str, live: object) -> bool:
     target, _, name = spec.rpartition(":")
     with suppress(Exception, SystemExit), _silenced():  # the import may fail in any way
         snapshot = _snapshot_of(target)
-        module = _import_afresh(target, snapshot)
+        module = _Copy(target, snapshot).root
         first = _first_imports.setdefault((snapshot.root, snapshot.digest()), module)
         return all(alike(live, getattr(each, name) if name else each) for each in {module, first})
     return False
@@ -101,19 +101,18 @@ def values_digest(spec: str) -> str:
 
 @cache
 def _values_digest(loaded: ModuleType, target: str, name: str) -> str:
-    with suppress(Exception, SystemExit):  # a module may refuse a second import
+    with suppress(Exception, SystemExit), _silenced():  # a module may refuse a second import
         folder = str(Path(loaded.__file__ or "").parent)  # shards may run from different ones
-        one, other = (getattr(module, name) for module in _two_imports(loaded, target))
+        one, other = (each.imported(name) for each in _two_imports(loaded, target))
         values = [each.removeprefix(folder) if isinstance(each, str) else each for each in common_values(one, other)]
         return sha256(ascii(values).encode()).hexdigest()
     return ""
 
 
 @cache
-def _two_imports(_loaded: ModuleType, target: str) -> list[ModuleType]:
+def _two_imports(_loaded: ModuleType, target: str) -> list[_Copy]:
     """Return new imports, because a run may have changed the values of the ``_loaded`` module."""
-    with _silenced():
-        return [_import_afresh(target, user_code.snapshots()[target]) for _ in range(2)]
+    return [_Copy(target, user_code.snapshots()[target]) for _ in range(2)]
 
 
 @contextmanager
@@ -141,14 +140,34 @@ def _snapshot_of(target: str) -> user_code.Snapshot:
     return snapshot
 
 
-def _import_afresh(target: str, snapshot: user_code.Snapshot) -> ModuleType:
-    """Import copies of ``target`` and the user's modules, which neither the user nor a run can have changed."""
-    loaded = {name: sys.modules.pop(name) for name in snapshot.sources if name in sys.modules}
-    try:
-        with user_code.pinned({target: snapshot}), _without_repeated_output():
-            return import_module(snapshot.root)
-    finally:
-        sys.modules.update(loaded)
+class _Copy:
+    """A new import of ``target`` and the user's modules, which neither the user nor a run can have changed."""
+
+    def __init__(self, target: str, snapshot: user_code.Snapshot) -> None:
+        self._target = target
+        self._snapshot = snapshot
+        self._modules: dict[str, ModuleType] = {}
+        with self._active():
+            self.root = import_module(snapshot.root)
+
+    def imported(self, name: str) -> Imported:
+        with self._active():
+            return Imported(getattr(self.root, name), self._snapshot.sources, self._active)
+
+    @contextmanager
+    def _active(self) -> Iterator[None]:
+        """Let each import of one of the user's modules find this copy's, or else add to them."""
+        loaded = self._swap(self._modules)
+        try:
+            with user_code.pinned({self._target: self._snapshot}), _without_repeated_output():
+                yield
+        finally:
+            self._modules = self._swap(loaded)
+
+    def _swap(self, modules: Mapping[str, ModuleType]) -> dict[str, ModuleType]:
+        before = {name: sys.modules.pop(name) for name in self._snapshot.sources if name in sys.modules}
+        sys.modules.update(modules)
+        return before
 
 
 @contextmanager

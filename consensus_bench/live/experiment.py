@@ -18,10 +18,11 @@ from consensus_bench.experiments.failover.run import failover_results, precise_t
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.files.input_records import relative_name
 from consensus_bench.files.shell import quoted
+from consensus_bench.files.signatures import MANIFEST
 from consensus_bench.files.toml import to_toml
 from consensus_bench.folder.files import DEVIATION_FILE, FAILOVER_FILES
 from consensus_bench.folder.latency_tables import check_tables, conflict_table, load_table, main_tables, summary_table
-from consensus_bench.folder.manifest_file import MANIFEST, SCENARIO_FILE, read_manifest
+from consensus_bench.folder.manifest_file import SCENARIO_FILE, read_manifest
 from consensus_bench.folder.tables import Csv, Results
 from consensus_bench.folder.used_inputs import UsedInputs
 from consensus_bench.lab.cpu_limit import cores
@@ -29,7 +30,7 @@ from consensus_bench.lab.hashed_code import LIVE, hash_running
 from consensus_bench.lab.lab import Lab, Progress, silent
 from consensus_bench.lab.manifest import RunOutcome, manifest_of
 from consensus_bench.lab.output_folder import OutputFolder, conduct
-from consensus_bench.lab.provenance import code_hash, code_state_of
+from consensus_bench.lab.provenance import code_hash, code_state_of, specs_of
 from consensus_bench.lab.workers import Processes
 from consensus_bench.live.deviation import COLUMNS, deviations
 from consensus_bench.live.etcd.binary import Binary
@@ -78,7 +79,8 @@ def run_live(live: LiveSetup, progress: Progress = silent) -> RunOutcome:
 
     folder = OutputFolder(
         scenario.name, identity, code, scenario.out, outputs, saved={SCENARIO_FILE: to_toml(saved)},
-        inputs=UsedInputs.of(live.simulated), simulator=_LiveClusters(live.etcd),
+        record_inputs=partial(UsedInputs.of(live.simulated).write, identity),
+        specs=specs_of(live.simulated), simulator=_LiveClusters(live.etcd),
     )  # fmt: skip
     return conduct(partial(_beside_simulation, live, folder), folder, Processes(scenario.jobs), progress).outcome
 

@@ -1,4 +1,4 @@
-"""How releases 0.2.0 and 0.3.0 named and laid out the runs of a study. Later ones store a plan beside the runs."""
+"""How earlier releases named and laid out the runs of a study. Since 0.4.0, a plan is stored beside the runs."""
 
 from __future__ import annotations
 
@@ -7,6 +7,11 @@ from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
 import msgspec
+
+
+def lacks_checksum(data: bytes) -> bool:
+    """Whether the file of a run or a plan is a bare MessagePack map, as it was up to 0.18.0."""
+    return b"\x80" <= data[:1] <= b"\x8f"
 
 
 class RunNames(NamedTuple):

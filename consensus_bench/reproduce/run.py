@@ -16,8 +16,12 @@ import msgspec
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.files.input_records import relative_name
-from consensus_bench.files.output import REPORT, images
+from consensus_bench.files.known_files import result_files
+from consensus_bench.files.output import REPORT, images, remove
 from consensus_bench.files.shell import quoted
+from consensus_bench.folder.files import report_files
+from consensus_bench.folder.integrity import listing
+from consensus_bench.folder.manifest_file import write_manifest
 from consensus_bench.folder.tables import Results
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.lab.hashed_code import REPRODUCE, hash_running
@@ -55,12 +59,21 @@ def reproduce(
         return None if lab.has_gaps else Results({}, manifest, len(tasks))
 
     identity = {"kind": KIND, "experiments": {name: _digest(group) for name, group in groups.items()}}
-    output = OutputFolder(KIND, identity, code_state_of(_code_hash(tasks)), out, FILES)
+    output = OutputFolder(KIND, identity, code_state_of(_code_hash(tasks)), out, FILES, specs=_specs(tasks))
     folder = conduct(experiment, output, Processes(jobs), progress)
     write_values(folder.path, experiments, Manifest.of(folder.manifest))
+    _add_to_result(folder, [TABLE, DEFINITIONS])
     for name, each in experiments.items():
         write_scenarios(folder.path, name, each.cases, groups[name])
     return folder
+
+
+def _add_to_result(folder: RunFolder, names: Sequence[str]) -> None:
+    """List files that each call writes anew, because a published value may change without any run."""
+    listed = listing(folder.path, {*result_files(folder.manifest), *names})
+    if folder.manifest | listed != folder.manifest:
+        remove(folder.path, report_files(folder.path))
+        write_manifest(folder.path, folder.manifest | listed)
 
 
 def _prepare(names: Sequence[str]) -> tuple[dict[str, Experiment], dict[str, list[Task]]]:
@@ -80,6 +93,12 @@ def _prepare(names: Sequence[str]) -> tuple[dict[str, Experiment], dict[str, lis
 
 def _digest(tasks: Sequence[Task]) -> str:
     return sha256(msgspec.json.encode([task.identity() for task in tasks], order="sorted")).hexdigest()[:16]
+
+
+def _specs(tasks: Sequence[Task]) -> list[str]:
+    setups = (task.settings for task in tasks if isinstance(task.settings, Setup))
+    processes = [process for setup in setups for process in setup.scenario.processes]
+    return [*(task.protocol for task in tasks), *processes]
 
 
 def _code_hash(tasks: Sequence[Task]) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from importlib.metadata import entry_points
 from typing import Any, Final
 
@@ -21,6 +21,11 @@ def foreign_code(settings: Mapping[str, Any]) -> list[str]:
     protocols = [split_entry(entry)[1].removesuffix(GROUPED) for entry in _listed(settings.get("protocols", []))]
     specs = [*protocols, *_listed(settings.get("processes", []))]
     return [spec for spec in specs if not _SHIPPED.fullmatch(registered.get(spec, spec))]
+
+
+def has_foreign_code(specs: Iterable[str]) -> bool:
+    """Whether any of these protocols and processes is not shipped."""
+    return bool(foreign_code({"protocols": [*specs]}))
 
 
 def _listed(value: object) -> list[str]:

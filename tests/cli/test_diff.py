@@ -13,6 +13,7 @@ import pytest
 import run_folder
 from checking_helpers import slow_if
 from click.testing import CliRunner
+from edited_folders import editable_copy
 from released import unpack
 from scipy.stats import ttest_rel
 from text_checks import mentions, numbers
@@ -333,8 +334,8 @@ def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> No
 @pytest.mark.xslow
 def test_batched_throughput_depends_on_the_method(tmp_path: Path) -> None:
     reference = REFERENCE / "reference"
-    shutil.copytree(reference, tmp_path / "old", ignore=shutil.ignore_patterns("figures", "report.*", "*.parquet"))
-    manifest = json.loads((reference / "manifest.json").read_bytes())
+    editable_copy(reference, tmp_path / "old", ignore=shutil.ignore_patterns("figures", "report.*", "*.parquet"))
+    manifest = json.loads((tmp_path / "old/manifest.json").read_bytes())
     manifest["format"] = 1
     manifest["scenario"]["method"] = 1
     (tmp_path / "old/manifest.json").write_text(json.dumps(manifest))
@@ -402,7 +403,7 @@ def test_invalid_limits_are_rejected(line: str, message: str) -> None:
 @pytest.mark.parametrize(("factor", "variants"), [(0.93, [""]), (0.89, ["", "_batched", "_configured", "_best"])])
 def test_an_estimate_with_batches_has_more_noise(tmp_path: Path, factor: float, variants: list[str]) -> None:
     reference = REFERENCE / "reference"
-    after = shutil.copytree(reference, tmp_path / "after", ignore=shutil.ignore_patterns("figures", "*.parquet"))
+    after = editable_copy(reference, tmp_path / "after", ignore=shutil.ignore_patterns("figures", "*.parquet"))
     rows = pd.read_csv(after / "capacity.csv")
     rows["max_throughput_ops"] *= factor
     rows.to_csv(after / "capacity.csv", index=False)

@@ -12,10 +12,10 @@ from blank_figures import skip_rendering
 from released import RELEASES, files, invoke, unpack
 
 import consensus_bench
+from consensus_bench.folder.files import DEFERRED_FILE
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.folder.unplanned_study import former_points
 from consensus_bench.migrations.manifests import migrate_manifest
-from consensus_bench.report.player.stored import DEFERRED_FILE
 
 OF_COMPARISON = {"summary": "summary.csv", "scorecard": "scorecard.csv", "load": "load.csv", "costs": "costs.csv"}
 OF_FAILOVER = {"failover": "failover.csv", "outages": "outages.csv", "summary": "summary.csv"}

@@ -168,7 +168,7 @@ def test_a_subclass_of_a_host_is_identified_by_its_own_code_too(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.xslow
-def test_results_name_the_library_and_are_reused_only_for_the_same_host(edited, tmp_path):
+def test_results_name_the_library_and_a_users_host_is_simulated_again(edited, tmp_path):
     def compare(spec):
         return consensus_bench.compare(protocols=[f"my={spec}"], no_sweeps=True, out=tmp_path / "out", **SMALL)
 
@@ -178,8 +178,8 @@ def test_results_name_the_library_and_are_reused_only_for_the_same_host(edited, 
     report = first.write_report().read_text(encoding="utf-8")
     assert "example-raft 1.0" in report
     assert "machine profile" in report
-    assert compare(edited()).reused
-    assert not compare(edited('"1.0"', '"2.0"')).reused
+    assert not compare(edited()).reused
+    assert compare(edited('"1.0"', '"2.0"')).manifest["code"]["hosts"]["my"]["version"] == "2.0"
 
 
 @pytest.mark.slow

@@ -6,7 +6,6 @@ fault's target here, so that a closed loop completes far more operations with so
 
 from __future__ import annotations
 
-import shutil
 from functools import cache
 
 import numpy as np
@@ -14,6 +13,7 @@ import pandas as pd
 import pytest
 from blank_figures import skip_reports
 from checking_helpers import slow_except
+from edited_folders import editable_copy
 
 import consensus_bench
 from consensus_bench.report.compare.samples.summary import overall, sites_of
@@ -159,7 +159,7 @@ def test_the_causes_add_up_to_the_printed_latency(tmp_path):
 @pytest.mark.xslow
 def test_a_folder_that_pooled_its_seeds_is_corrected_and_no_regression(run, tmp_path):
     whole, *singles = run("compare", "drawn target")
-    former = shutil.copytree(whole.folder, tmp_path / "former")
+    former = editable_copy(whole.folder, tmp_path / "former")
     summary = pd.read_csv(former / "summary.csv")
     summary.loc[summary["seed"] == "ALL", summary.filter(like="sites_").columns] *= 0.5
     summary.drop(columns=summary.filter(like="sites_p95").columns).to_csv(former / "summary.csv", index=False)

@@ -8,9 +8,11 @@ import shutil
 
 import pandas as pd
 import pytest
+from edited_folders import editable_copy
 
 import consensus_bench
 from consensus_bench import view
+from consensus_bench.files.output import writing
 from consensus_bench.report.player.stored import read_scenes
 from consensus_bench.reruns import selection
 from consensus_bench.reruns.stored_run import Subject
@@ -77,7 +79,7 @@ def test_a_write_without_a_conflict_is_drawn_alone(calm):
 
 def with_hot_key(calm, folder, means_ms, tails_ms=TAILS_MS):
     """Copy the folder, and add the scorecard's row for the hot key."""
-    shutil.copytree(calm, folder)
+    editable_copy(calm, folder)
     rows = [
         {"protocol": name, "workload": "hot_key", "seed": seed, "sites_mean_ms": mean_ms, "conflict_percent": 50.0}
         | {"read_percent": 0.0, "count": 2000, "sites_p90_ms": tails_ms[name], "sites_p99_ms": tails_ms[name]}
@@ -122,8 +124,9 @@ def test_the_scenes_of_the_previous_format_are_still_read(calm, tmp_path):
     folder = shutil.copytree(calm, tmp_path / "run")
     selection.store_report_scenes(folder)
     expected = read_scenes(folder)
-    file = folder / "scenes.json"
-    file.write_text(json.dumps(json.loads(file.read_text()) | {"format": 2}))
+    former = json.loads((folder / "scenes.json").read_text()) | {"format": 2}
+    with writing(folder) as stage:
+        (stage / "scenes.json").write_text(json.dumps(former))
     assert read_scenes(folder) == expected is not None
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from checking_helpers import slow_if
+from edited_folders import without_checksums
 
 from consensus_bench import ConfigError, load, view
 from consensus_bench.checking.soak.run import run_scenario
@@ -75,7 +76,7 @@ def test_an_unknown_fault_and_a_changed_scenario_are_refused(folder, tmp_path) -
 
 @pytest.mark.slow
 def test_a_folder_of_another_release_that_differs_is_repeated_with_a_notice(tmp_path) -> None:
-    folder = failover(tmp_path / "run", ["crash-leader"], seeds=1)
+    folder = without_checksums(failover(tmp_path / "run", ["crash-leader"], seeds=1))
     expected = view(folder).scenes
     table = pd.read_parquet(folder / "operations.parquet")
     table.assign(answered_ns=table["answered_ns"] + 1).to_parquet(folder / "operations.parquet")

@@ -1,10 +1,10 @@
 """Which operations the scenes show, and what their reruns cost."""
 
 import re
-import shutil
 
 import pandas as pd
 import pytest
+from edited_folders import editable_copy
 from msgspec.structs import replace
 
 import consensus_bench
@@ -115,7 +115,7 @@ def test_operations_far_apart_or_of_different_runs_get_their_own_reruns(folder):
 
 
 def with_costs(folder, copy, commits, messages_per_commit):
-    shutil.copytree(folder, copy)
+    editable_copy(folder, copy)
     costs = pd.read_csv(copy / "costs.csv")
     costs.assign(commits=commits, messages_per_commit=messages_per_commit).to_csv(copy / "costs.csv", index=False)
     return copy

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import subprocess
 import sys
 from io import BytesIO
 from pathlib import Path
@@ -12,8 +13,12 @@ import pyarrow as pa
 import pyarrow.parquet as pq
 from PIL import Image
 
-from consensus_bench.files.output import CHECKSUMS, writing
-from tools.results.pages import RESULTS
+from consensus_bench.files.known_files import CHECKSUMS, result_files
+from consensus_bench.files.output import writing
+from consensus_bench.files.signatures import MANIFEST
+from consensus_bench.folder.integrity import listing
+from consensus_bench.folder.manifest_file import read_manifest, write_manifest
+from tools.results.pages import RESULTS, ROOT
 
 COLORS: Final = 128
 DIAGRAMS: Final = (
@@ -51,6 +56,21 @@ def compress(folder: Path) -> None:
     for path in sorted(folder.rglob("*.png")):
         if "runs" not in path.relative_to(folder).parts:
             overwrite(path, palette_png(path.read_bytes()))
+    for manifest in folder.rglob(MANIFEST):
+        if "runs" not in manifest.relative_to(folder).parts:
+            _list_as_committed(manifest.parent)
+
+
+def _list_as_committed(folder: Path) -> None:
+    """Let the manifest list the files that Git keeps, as they are now. Otherwise a clone's folder counts as damaged."""
+    manifest = read_manifest(folder) or {}
+    if names := result_files(manifest):
+        kept = (name for name in names if not _is_ignored(folder / name))
+        write_manifest(folder, manifest | listing(folder, kept))
+
+
+def _is_ignored(path: Path) -> bool:
+    return subprocess.run(["git", "check-ignore", "--quiet", path], cwd=ROOT, capture_output=True).returncode == 0
 
 
 def _drop_diagrams(report: Path) -> None:

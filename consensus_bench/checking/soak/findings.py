@@ -12,8 +12,8 @@ from consensus_bench.checking.soak.failures import Failure, failure_of, minimize
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.tables import write_findings
 from consensus_bench.contract.phases import phase
-from consensus_bench.files.output import publish
-from consensus_bench.folder.manifest_file import MANIFEST
+from consensus_bench.files.output import images
+from consensus_bench.files.signatures import MANIFEST
 from consensus_bench.lab.output_folder import OutputFolder
 
 if TYPE_CHECKING:
@@ -25,7 +25,7 @@ class Findings:
 
     def __init__(self, soak: Soak, output: OutputFolder, on_violation: Callable[[Failure], None]) -> None:
         self.folder = output.path
-        self._stage = output.stage
+        self._output = output
         self._soak = soak
         self._on_violation = on_violation
         self._verdicts: dict[int, Verdict] = {}
@@ -63,21 +63,21 @@ class Findings:
         for verdict in shortest(self.verdicts, soak.shrink):
             seed = verdict.seed
             with phase(f"minimizing seed {seed}"):
-                failure = minimized(self._failures[seed], verdict, soak.protocol, soak.fixed, self._stage)
+                failure = minimized(self._failures[seed], verdict, soak.protocol, soak.fixed, self._output.stage)
                 self._failures[seed] = failure
                 self._publish()
                 diagram = draw_failure(self.folder / failure.file) if failure.file else None
             if diagram:
                 name = diagram.relative_to(self.folder).as_posix()
                 self._failures[seed] = msgspec.structs.replace(failure, diagram=name)
-                self._publish()
+                self._publish(*images(name.removesuffix(".png")))
 
-    def _publish(self) -> None:
+    def _publish(self, *diagram: str) -> None:
         soak = self._soak
         headline = (
             f"Violations in {len(self._failures):,} of {len(self._verdicts):,} runs so far; {soak.runs:,} are planned. "
             "The soak has not finished. If it is no longer running, repeat its command to resume."
         )
-        write_findings(self._stage, soak.protocol, headline, self.failures, self.folder)
+        write_findings(self._output.stage, soak.protocol, headline, self.failures, self.folder)
         (self.folder / MANIFEST).unlink(missing_ok=True)  # it would describe another summary
-        publish(self._stage, self.folder)
+        self._output.publish(*diagram)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Any, Final
@@ -17,8 +18,9 @@ from consensus_bench.folder.plan.results import Plan
 from consensus_bench.folder.plan.system_settings import SYSTEMS
 from consensus_bench.folder.tables import Results, Tables
 from consensus_bench.folder.used_inputs import UsedInputs
+from consensus_bench.lab.claim import check_folder_matches
 from consensus_bench.lab.lab import Lab, Progress
-from consensus_bench.lab.output_folder import OutputFolder, check_folder_matches, conduct
+from consensus_bench.lab.output_folder import OutputFolder, conduct
 from consensus_bench.lab.provenance import code_state_of, sources_hash
 from consensus_bench.lab.workers import Processes
 from consensus_bench.scenario.placement import Deployment
@@ -50,7 +52,14 @@ def conduct_plan(
     topology = request.topology
     inputs = (sources_hash(request.searched), topology.sites, topology.columns, topology.values)
     code = code_state_of(sha256(repr(inputs).encode()).hexdigest())
-    folder = _PlanFolder("plan", request.identity, code, request.given.out, _FILES)
+    files = {
+        "topology": topology.path,
+        "table": topology.table,
+        "sites": topology.sites,
+        "prices": request.given.prices,
+    }
+    record_inputs = partial(UsedInputs.of(files).write, files)
+    folder = _PlanFolder("plan", request.identity, code, request.given.out, _FILES, record_inputs=record_inputs)
     plan = ranking.plan
 
     def experiment(lab: Lab) -> Results | None:
@@ -60,8 +69,6 @@ def conduct_plan(
         except Unfinished:
             return None
 
-        table = {"topology": topology.path, "table": topology.table, "sites": topology.sites}
-        UsedInputs.of(table).write(table, folder.stage, folder.path)
         write_pages(plan, folder.stage)
         manifest = {"kind": "plan", "command": command}
         return Results(_scenarios(request, plan, ranking.requested.best[0], ranking.raft), manifest, lab.finished)

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
 import msgspec
@@ -15,15 +16,18 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import pinned
 from consensus_bench.experiments.study.parts import Part
 from consensus_bench.experiments.study.spec import Study, identity_of, more_for_precision, violation, with_seeds
-from consensus_bench.experiments.study.store import write_results
-from consensus_bench.files.input_records import relative_name
-from consensus_bench.files.output import check_output, writing
+from consensus_bench.experiments.study.store import table_of, write_results
+from consensus_bench.files.input_records import INDEX, relative_name
+from consensus_bench.files.output import check_output, remove, writing
 from consensus_bench.files.shell import quoted
-from consensus_bench.folder.files import STUDY_FILES
+from consensus_bench.files.signatures import MANIFEST
+from consensus_bench.folder.changed_inputs import check_same_data
+from consensus_bench.folder.files import STUDY_FILES, derived_files
+from consensus_bench.folder.integrity import check_manifest, listing
 from consensus_bench.folder.manifest_file import (
     DEFAULT_LOAD,
-    MANIFEST,
     SCENARIO_FILE,
+    SIZING_LIMITS,
     Violation,
     read_manifest,
     write_manifest,
@@ -41,16 +45,18 @@ from consensus_bench.folder.study import (
 )
 from consensus_bench.folder.tables import write_tables
 from consensus_bench.inputs.notices import warn_once
+from consensus_bench.lab.claim import FOLDER, different
 from consensus_bench.lab.in_memory import held_in
 from consensus_bench.lab.lab import Lab, Store
 from consensus_bench.lab.lock import is_unlocked, locked
 from consensus_bench.lab.manifest import RunOutcome
-from consensus_bench.lab.output_folder import FOLDER, different, named_folders, new_folder
+from consensus_bench.lab.output_folder import named_folders, new_folder
 from consensus_bench.lab.patches import patches_of
 from consensus_bench.lab.provenance import versions
 from consensus_bench.measure.execution import NO_ERROR
 from consensus_bench.measure.metrics.intervals import MAX_RUNS, more_seeds
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+from consensus_bench.scenario.foreign_code import has_foreign_code
 from consensus_bench.scenario.ignored import for_manifest
 from consensus_bench.scenario.profile_tables import resolved
 from consensus_bench.scenario.scenario import Scenario
@@ -74,11 +80,13 @@ class StudyFolder:
     """That of this shard, once it has ended."""
 
     def __init__(self, study: Study, out: str, shard: tuple[int, int], workers: Sequence[dict[str, str]]) -> None:
-        self.path = Path(out) if out else _earlier_folder(study) or new_folder(study.name)
+        self.path = Path(out) if out else _earlier_folder(study, shard) or new_folder(study.name)
         self._study = study
         self._shard = shard
         self._is_whole = shard[1] == 1
         self._workers = workers
+        self._inputs: list[str] = []
+        """The files that record the input data."""
         self._started = time.monotonic()
         self._shard_mark = self.path / RUN_FILES / ".sharded"
         """Exists from a shard that runs a user's code until a merge that finds the same values in all runs."""
@@ -91,6 +99,7 @@ class StudyFolder:
     def opened(self) -> Iterator[Store]:
         folder = self.path
         with locked(folder, self._shard), pinned(self._study.sources):
+            check_manifest(folder)
             _check_results(self._study, folder)
             if self._is_whole:
                 _drop_unrepeatable_runs(self._study, folder)
@@ -100,6 +109,10 @@ class StudyFolder:
                 _check_values(study, folder)
             keeps_scenario = _has_users_scenario(folder, study)
 
+            if self._is_whole:
+                _remove_half_written(folder)
+            for key in _runs_to_repeat(study, folder, self._shard):
+                Store(folder / RUN_FILES).file(key).unlink(missing_ok=True)
             for name in (RUN_FILES, RESULTS):
                 (folder / name).mkdir(exist_ok=True)
             if not self._is_whole and any(run.values for run in study.runs.values()):
@@ -110,6 +123,7 @@ class StudyFolder:
                 self._write_manifest(Executed(study))
             with writing(folder) as stage:
                 study.inputs.write(study.identity(), stage, folder)
+                self._inputs = [file.relative_to(stage).as_posix() for file in stage.rglob("*") if file.is_file()]
                 if not keeps_scenario:
                     write_tables(stage, {SCENARIO_FILE: study.saved_text()})
             yield Store(folder / RUN_FILES)
@@ -117,13 +131,16 @@ class StudyFolder:
     def finish(self, results: Executed, lab: Lab) -> None:
         """Write this shard's table, and the manifest of all shards."""
         study = results.study
+        remove(self.path, derived_files(self.path))
         write_results(study, self.path, self._shard)
         if names := _names_with_other_values(study, self.path):  # only now, because other shards may have run meanwhile
             study = _with_warning_of_values(study, names)
         elif self._is_whole:
             self._shard_mark.unlink(missing_ok=True)
         self.outcome = self._outcome_of(study.shard(*self._shard), results)
-        self._write_manifest(results._replace(study=study))
+        tables = [table_of(self._shard), *([POOLED_FILE] if self._is_whole else [])]  # other shards may replace theirs
+        written = [name for name in (*tables, *self._inputs) if (self.path / name).exists()]
+        self._write_manifest(results._replace(study=study), written)
 
     def _outcome_of(self, runs: Iterable[Part], executed: Executed) -> RunOutcome:
         violations: list[Violation] = []
@@ -139,13 +156,13 @@ class StudyFolder:
         violations += [violation(run, NO_ERROR, cause) for run in executed.lost]
         return RunOutcome(self.path, violations, undecided, finished, reused=executed.is_reused)
 
-    def _write_manifest(self, executed: Executed) -> None:
+    def _write_manifest(self, executed: Executed, files: Sequence[str] = ()) -> None:
         study = executed.study
         before = (read_manifest(self.path) or {}).get("worker_versions", [])
         seen = [*before, *(each for each in self._workers if each not in before)]
         while True:
             result = self._outcome_of(study.runs.values(), executed)
-            manifest = _manifest(study, self._started, result)
+            manifest = _manifest(study, self._started, result) | listing(self.path, files)
             write_manifest(self.path, manifest | ({"worker_versions": seen} if seen else {}))
             # Repeat if the last shard finished meanwhile, because this write may have replaced its final manifest.
             if result.runs == len(study.runs) or not all(stored_result(self.path, key) for key in study.runs):
@@ -182,30 +199,61 @@ def _drop_outdated(folder: Path, *, has_grown: bool) -> None:
     if has_grown:
         for file in (*folder.glob(f"{RESULTS}/*.parquet"), folder / PLAN_FILE):
             file.unlink(missing_ok=True)  # another shard may have removed it already
-    derived = [file for pattern in (*STUDY_FILES, POOLED_FILE) for file in folder.glob(pattern)]
-    with writing(folder, obsolete=[file.relative_to(folder).as_posix() for file in derived]):
-        pass
+    remove(folder, [*derived_files(folder), POOLED_FILE])
 
 
-def _earlier_folder(study: Study) -> Path | None:
-    """Find the newest folder under ``results/runs`` that holds this study, finished or not, and can be written."""
+def _remove_half_written(folder: Path) -> None:
+    """Delete the temporary files of killed processes."""
+    for pattern in (f"{RUN_FILES}/.*.msgpack.*.new", f"{RESULTS}/.*.new"):
+        for file in folder.glob(pattern):
+            file.unlink()
+
+
+def _runs_to_repeat(study: Study, folder: Path, shard: tuple[int, int]) -> list[str]:
+    """Return the keys of the runs that execute a user's code, if this very command has finished in ``folder``.
+
+    No hash covers all that such code loads. A precision chooses the seeds of all protocols together, so it repeats all.
+    """
+    runs = study.shard(*shard)
+    foreign = {specs for specs in {run.specs for run in runs} if has_foreign_code(specs)}
+    if not (foreign and _has_finished(study, folder, shard)):
+        return []
+    return sorted(stored_keys(folder)) if study.setups else [run.key for run in runs if run.specs in foreign]
+
+
+def _has_finished(study: Study, folder: Path, shard: tuple[int, int]) -> bool:
+    """Whether a call would only repeat the last one, rather than resume it, enlarge the study or merge shards."""
+    manifest = read_manifest(folder) or {}
+    if different(manifest.get("scenario", {}), _stored_identity(study)):
+        return False
+    if shard[1] > 1:
+        return (folder / table_of(shard)).exists() and {run.key for run in study.shard(*shard)} <= stored_keys(folder)
+    return bool(manifest["complete"]) and {*folder.glob(f"{RESULTS}/*.parquet")} <= {folder / table_of(shard)}
+
+
+def _earlier_folder(study: Study, shard: tuple[int, int]) -> Path | None:
+    """Find the newest folder under ``results/runs`` that holds this study, and can be written.
+
+    A finished study of a user's code stays as it is, because its runs would be replaced.
+    """
     identity = _stored_identity(study)
     for folder in named_folders(study.name):
-        found = read_manifest(folder) or {}
-        same = found.get("kind") == KIND and found["scenario"] == identity
-        if same and found["code"]["sha256"] == study.code["sha256"] and is_unlocked(folder):
-            with suppress(ConfigError):  # an input file has changed, or the user has edited the folder
+        with suppress(ConfigError):  # an input file has changed, or the folder is edited or damaged
+            check_manifest(folder)
+            found = read_manifest(folder) or {}
+            same = found.get("kind") == KIND and found["scenario"] == identity
+            if same and found["code"]["sha256"] == study.code["sha256"] and is_unlocked(folder):
                 _check_folder(with_stored_seeds(study, folder), folder)
                 _check_values(study, folder)
                 _has_users_scenario(folder, study)
-                return folder
+                return None if _runs_to_repeat(study, folder, shard) else folder
     return None
 
 
 def _check_folder(study: Study, folder: Path) -> None:
     """Raise ``ConfigError`` if the folder holds anything but this study or a subset of its runs."""
     manifest = read_manifest(folder)
-    check_output(folder, MANIFEST, POOLED_FILE, *STUDY_FILES)
+    check_output(folder, MANIFEST, POOLED_FILE, INDEX, *STUDY_FILES)
     if (folder / FOLDER).exists() or (manifest is not None and manifest.get("kind") != KIND):
         raise ConfigError(f"out '{folder}': holds a run of another kind; choose another folder")
     tables = folder / RESULTS
@@ -215,7 +263,8 @@ def _check_folder(study: Study, folder: Path) -> None:
     if files:
         name = min(files).relative_to(folder)
         raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {name}")
-    check_output(folder, f"{RESULTS}/*.parquet")
+    if manifest is None and not stored_keys(folder):  # otherwise, each table is made anew from the runs
+        check_output(folder, f"{RESULTS}/*.parquet")
     others = len(stored_keys(folder) - study.runs.keys() - _of_further_seeds(study, folder))
     if others and manifest and other_release(manifest):
         raise ConfigError(f"out '{folder}': holds runs that cannot be reused; {how_to_finish(folder)}")
@@ -227,7 +276,7 @@ def _check_folder(study: Study, folder: Path) -> None:
 
 
 def _check_results(study: Study, folder: Path) -> None:
-    """Raise ``ConfigError`` if the folder has results of other settings or other code, but no longer their runs."""
+    """Raise ``ConfigError`` if the folder has results of other settings, data or code, but no longer their runs."""
     manifest = read_manifest(folder) or {}
     if manifest.get("kind") != KIND or manifest.get("runs", 0) <= len(stored_keys(folder)):
         return
@@ -235,6 +284,9 @@ def _check_results(study: Study, folder: Path) -> None:
         raise ConfigError(
             f"out '{folder}': holds results with other settings or other code; choose another folder or remove this one"
         )
+    with TemporaryDirectory() as stage:
+        study.inputs.write(study.identity(), Path(stage), folder)
+        check_same_data(folder, Path(stage))
 
 
 def _of_further_seeds(study: Study, folder: Path) -> set[str]:
@@ -309,6 +361,7 @@ def _manifest(study: Study, started: float, result: RunOutcome) -> dict[str, Any
         "versions": versions(),
         "scenario": study.identity(),
         **({DEFAULT_LOAD: True} if study.has_default_load else {}),
+        **({SIZING_LIMITS: study.sizing_limits} if study.sizing_limits else {}),
         **({"workload_reading": study.reading} if study.reading else {}),
         **({"setup": study.setup} if study.setup else {}),
         **({"roles": study.roles} if study.roles else {}),

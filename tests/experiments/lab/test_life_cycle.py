@@ -14,15 +14,13 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.folder.other_releases import this_release
 from consensus_bench.folder.tables import Csv, Results
 from consensus_bench.lab import output_folder
+from consensus_bench.lab.claim import check_folder_matches, check_has_tables, different
 from consensus_bench.lab.cluster import ClusterFailed
 from consensus_bench.lab.lock import locked
 from consensus_bench.lab.output_folder import (
     Interrupted,
     OutputFolder,
-    check_folder_matches,
-    check_has_tables,
     conduct,
-    different,
     named_folders,
     new_folder,
     planner,
@@ -186,12 +184,12 @@ def test_what_a_killed_process_staged_is_not_published():
     assert visible() == ["manifest.json", "squares.csv"]
 
 
-def test_a_table_of_other_code_is_removed_once_the_folder_is_complete():
-    run(Squares(table="other.csv"), saved={"notes.txt": "kept"})
+def test_the_files_of_other_code_are_removed_once_the_folder_is_complete():
+    run(Squares(table="other.csv"), saved={"notes.txt": "former"})
     interrupted(code="edited")
     assert "other.csv" in visible()
     run(code="edited")
-    assert visible() == ["manifest.json", "notes.txt", "squares.csv"]
+    assert visible() == ["manifest.json", "squares.csv"]
 
 
 def test_the_experiment_gets_its_callbacks_and_a_drafted_table_is_written_once():

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -11,6 +10,7 @@ import numpy as np
 import pandas as pd
 import pytest
 from checking_helpers import slow_if
+from edited_folders import editable_copy
 from operation_tables import from_rows
 
 import consensus_bench
@@ -128,7 +128,7 @@ def test_a_study_checks_the_combinations_that_have_the_kind(tmp_path: Path) -> N
 
 @pytest.mark.slow
 def test_an_earlier_folder_gets_the_columns_from_its_operations(mixed: Path, tmp_path: Path) -> None:
-    folder = shutil.copytree(mixed, tmp_path / "earlier")
+    folder = editable_copy(mixed, tmp_path / "earlier")
     stored = pd.read_csv(folder / "summary.csv").drop(columns=[*variants(Latencies.__struct_fields__)])
     stored.assign(max_ms=7.0).to_csv(folder / "summary.csv", index=False)
     expected = consensus_bench.load(mixed).summary.assign(max_ms=7.0)
@@ -137,7 +137,7 @@ def test_an_earlier_folder_gets_the_columns_from_its_operations(mixed: Path, tmp
 
 @pytest.mark.slow
 def test_diff_finds_a_regression_of_one_kind(mixed: Path, tmp_path: Path) -> None:
-    folder = shutil.copytree(mixed, tmp_path / "after")
+    folder = editable_copy(mixed, tmp_path / "after")
     summary = pd.read_csv(folder / "summary.csv")
     summary[["write_p50_ms", "write_sites_p50_ms"]] *= 2
     summary.to_csv(folder / "summary.csv", index=False)

@@ -2,13 +2,13 @@
 
 from abc import ABCMeta
 
-from consensus_bench.lab.likeness import common_values
+from consensus_bench.lab.likeness import Imported, common_values
 
 
 def values_of_subclass(metaclass, delay_ms):
     base = metaclass("Replica", (), {})
     one, other = (metaclass("Own", (base,), {"delay_ms": delay_ms}) for _ in range(2))
-    return [*common_values(one, other)]
+    return [*common_values(Imported(one), Imported(other))]
 
 
 def test_the_values_of_a_class_are_the_same_on_both_engines():

@@ -142,8 +142,9 @@ def test_resuming_and_reuse_depend_on_the_content():
     run_prepared(setup(seeds=2, out="out"), lambda count, *_: finished.append(count))
     assert finished == [1, 2] and run_prepared(setup(seeds=2, out="out")).reused
     write([(*row[:3], "hot", row[4]) for row in ROWS])
-    assert not run_prepared(setup(seeds=2, out="out")).reused
-    assert set(load("out").operations.key) == {0}
+    with pytest.raises(ConfigError, match=r"data in t\.csv"):
+        run_prepared(setup(seeds=2, out="out"))
+    assert set(load(run_prepared(setup(seeds=2, out="other")).folder).operations.key) == {0}
 
 
 @pytest.mark.slow

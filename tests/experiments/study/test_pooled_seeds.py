@@ -4,6 +4,7 @@ import shutil
 
 import pandas as pd
 import pytest
+from edited_folders import editable_copy
 from four_sites import data_with
 from pytest import approx
 
@@ -141,7 +142,7 @@ def test_more_seeds_are_pooled_anew_and_the_same_ones_are_not(folder, tmp_path, 
 
 
 def test_a_folder_without_pooled_rows_averages_and_says_so(folder, tmp_path):
-    shutil.copytree(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(POOLED_FILE))
+    editable_copy(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(POOLED_FILE))
     study = StudyReport(tmp_path)
     runs = study.results.query("protocol == 'raft' and site == 'ALL' and metric == 'execute'")
     assert study.scores.at[(16, "raft"), "execute_p99_ms"] == approx(runs["p99_ms"].mean())
@@ -193,7 +194,7 @@ def test_the_same_study_repeats_the_runs_that_were_deleted(folder, tmp_path):
 
 @pytest.mark.slow
 def test_diff_of_a_study_without_pooled_rows_says_that_it_shows_means(folder, tmp_path):
-    shutil.copytree(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(POOLED_FILE))
+    editable_copy(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(POOLED_FILE))
     tails = [each for each in consensus_bench.diff(tmp_path, folder).changes if each.measure == "execute_p99_ms"]
     assert [each.is_paired_mean for each in tails] == [True, True]
 
