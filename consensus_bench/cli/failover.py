@@ -23,7 +23,7 @@ from consensus_bench.scenario.failover import Failover
 _HELP = {
     "faults": "Inject this fault (repeatable). Each fault is measured in separate trials.",
     "limits": "Exit with status 1 if any site exceeds this limit in any trial (repeatable). For example, "
-    "downtime_ms=5000 is a maximum downtime.",
+    "downtime_ms=5000 is a maximum downtime. A column of scores, such as average_downtime_p50_ms, is checked itself.",
 }
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from consensus_bench.folder import throughput
 from consensus_bench.folder.latency_tables import ALL, read_csv
@@ -46,6 +46,7 @@ KEY_SETTINGS: Final = (
 )  # fmt: skip
 """The settings that decide which keys the clients use."""
 HEAVY_LOAD: Final = "heavy_load"
+WorkloadName = Literal["hot_key", "best_reads", "best_sites", "heavy_load"]
 RECOVERIES: Final = ("failover_other_sites_ms", "failover_crashed_site_ms", "failover_contended_ms")
 WAITS: Final = ("failover_longest_wait_ms", "failover_contended_wait_ms")
 """If a protocol has several groups, which hide an outage from gaps, all are compared by the longest wait instead."""

@@ -30,6 +30,8 @@ from consensus_bench.measure.metrics.by_kind import (
     summarise_by_kind,
     variants,
 )
+from consensus_bench.measure.metrics.by_site import METRICS_BY_SITE
+from consensus_bench.measure.metrics.definition import RATE, Column, columns_of
 from consensus_bench.measure.metrics.latency import (
     METRICS,
     NS_PER_MS,
@@ -41,7 +43,13 @@ from consensus_bench.measure.metrics.latency import (
     summarise,
     with_stalls,
 )
-from consensus_bench.measure.metrics.staleness import STALENESS_COLUMNS, LocalReads, staleness_cells, staleness_samples
+from consensus_bench.measure.metrics.staleness import (
+    STALENESS_COLUMNS,
+    LocalReads,
+    StalenessSummary,
+    staleness_cells,
+    staleness_samples,
+)
 from consensus_bench.measure.metrics.weighted import (
     WEIGHTED_COLUMNS,
     as_reported,
@@ -66,10 +74,26 @@ _OF_SWEEPS: Final = ("count", "mean_ms", "p50_ms", "p99_ms")
 _BY_SHARE: Final = ("sites_mean_ms", "sites_p50_ms", "sites_p99_ms")
 _WEIGHTED_OF_SWEEPS: Final = (*_BY_SHARE, *variants(_BY_SHARE))
 _WEIGHTED: Final = sorted(WEIGHTED_COLUMNS, key=lambda name: "p95" in name)
-SUMMARY: Final = (
-    "protocol", "seed", "site", "metric", "count", "throughput_ops", *_LATENCIES[1:], *SITE_METRICS,
-    *variants(_LATENCIES), *STALENESS_COLUMNS, *_WEIGHTED,
-)  # fmt: skip
+FASTEST: Final = "fastest_ms"
+_OF_LATENCIES: Final = columns_of(Latencies)
+_SUMMARY_CELLS: Final = {
+    "protocol": Column(cell=str),
+    "seed": Column(cell=int),
+    "site": Column(cell=str),
+    "metric": Column(cell=str),
+    "count": _OF_LATENCIES["count"],
+    "throughput_ops": Column(RATE, "Achieved throughput, not the maximum", section="Throughput", digits=0),
+    **_OF_LATENCIES,
+    **{name: Column(cell=each.cell) for name, each in SITE_METRICS.items()},
+    **{prefixed(kind, name): each for kind in OPERATION_KINDS for name, each in _OF_LATENCIES.items()},
+    **dict(zip(STALENESS_COLUMNS, columns_of(StalenessSummary).values(), strict=True)),
+    **dict.fromkeys((*_WEIGHTED, FASTEST, *variants([FASTEST])), Column()),
+}
+SUMMARY_COLUMNS: Final = {
+    name: each._replace(metric=METRICS_BY_SITE.get(name, each.metric)) for name, each in _SUMMARY_CELLS.items()
+}
+"""Most are declared where they are computed."""
+SUMMARY: Final = tuple(SUMMARY_COLUMNS)
 BUSIEST: Final = ("busiest_site", "busiest_resource", "utilisation")
 LOAD: Final = (
     "protocol", "seed", "offered_ops", "count", "throughput_ops", "mean_ms", "p50_ms", "p99_ms", *BUSIEST,
@@ -263,6 +287,7 @@ def latency_cells(
     """
     together = summarise_by_kind(samples[site])
     cells = {prefixed(kind, name): getattr(own, name) for kind, own in together.items() for name in _LATENCIES}
+    cells |= {prefixed(kind, FASTEST): _fastest_ms(samples[site], kind) for kind in together}
     if not shares:
         return cells
 
@@ -275,6 +300,11 @@ def latency_cells(
     found = for_each_kind([kind for kind in together if kind], of_kind)
     weighted = {prefixed(kind, name): ms for kind, values in found.items() for name, ms in values.items()}
     return as_reported(cells, weighted, over_sites=site == ALL) | weighted
+
+
+def _fastest_ms(runs: Sequence[Mapping[str, LatencySamples]], kind: str) -> float | None:
+    latencies_ns = (run[kind].latency_ns for run in runs if kind in run)
+    return min((int(each.min()) / NS_PER_MS for each in latencies_ns if len(each)), default=None)
 
 
 def sites_of(run: Run) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from functools import cache
 from pathlib import Path
 from typing import Any, Final, Literal, NamedTuple
 
@@ -24,11 +25,13 @@ _OUTAGES: Final = (*LONGEST_OUTAGES, *_WAITS, "total_downtime_ms")
 """A backlogged trial passes no limit on these."""
 _JUDGED_COLUMNS: Final = {"downtime_ms": ("downtime_ms", "reported_downtime_ms", "other_sites_ms")}
 """Local reads hide an outage of writes from the first column."""
-_AVAILABILITY: Final = ("in_time_share", "silence_ms", "unanswered")
+_AVAILABILITY: Final = ("in_time_share", "silence_ms", "site_silence_ms", "outage_ms", "site_outage_ms", "unanswered")
 _AVAILABILITY_SAMPLES: Final = (100, 1000)
 """With fewer per site, an outage can pass between two requests. A share needs those of its percentile, up to these."""
 BUSY_THINK_MS: Final = 100
 """Closed-loop clients that pause for no longer notice every outage, however few their operations."""
+DOUBTS: Final = "doubts"
+"""A row's cell that says, by metric, why its value cannot pass a limit."""
 _SEVERITY: Final = ("not measured", "passed", "inconclusive", "exceeded")
 
 
@@ -136,16 +139,19 @@ def verdicts(
     """Yield the verdict on each limit for each protocol, which is the worst verdict of the protocol's rows.
 
     A metric need not exist for every protocol, such as the election time without a leader. If no protocol has a value,
-    however, the limit is inconclusive. With the run's ``manifest``, a limit that lacks samples says how to get them.
+    however, the limit is inconclusive. The first of the ``tables`` that has the metric decides. With the run's
+    ``manifest``, a limit that lacks samples says how to get them.
     """
+    read = cache(lambda rows_in: [*rows_in(folder)])
     for limit in limits:
-        table = next(each for each in tables if limit.measure in each.metrics)
+        *stored, last = (each for each in tables if limit.measure in each.metrics)
+        table = next((each for each in stored if any(limit.measure in row for row in read(each.rows))), last)
         metric = table.metrics[limit.measure]
         bound: Literal["maximum", "minimum"] = "maximum" if metric.better == "lower" else "minimum"
         protocol = limit.protocol or "all"
         blank = LimitVerdict(protocol, limit.measure, metric.unit, bound, limit.value, "not measured")
 
-        rows = [row for row in table.rows(folder) if limit.protocol in ("", row["protocol"])]
+        rows = [row for row in read(table.rows) if limit.protocol in ("", row["protocol"])]
         counts = (_number(row.get(metric.samples)) for row in rows)
         fewest = min((count for count in counts if count > 0), default=math.inf)
         needed = samples_for(limit, manifest)
@@ -237,6 +243,8 @@ def _judged(
     elif count < needed:
         reason = f"{count:,.0f} sample{'' if count == 1 else 's'}, but {needed:,} are needed"
         found |= {"verdict": "inconclusive", "reason": reason + remedy if count else reason}
+    elif doubt := row.get(DOUBTS, {}).get(blank.measure):
+        found |= {"verdict": "inconclusive", "reason": doubt}
     elif math.isnan(value):
         found = {"verdict": "not measured"}
     elif blank.measure in _OUTAGES and row.get("end_state") == "backlogged":

@@ -12,7 +12,6 @@ from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.folder import elections, failover, throughput
 from consensus_bench.folder.comparison import (
     BY_PROTOCOL,
-    BY_SITE,
     DOWNTIMES,
     MAXIMA,
     RECOVERIES,
@@ -20,13 +19,14 @@ from consensus_bench.folder.comparison import (
     UNDER_WORKLOAD,
     WAITS,
 )
+from consensus_bench.folder.latency_tables import SUMMARY_COLUMNS
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.folder.saved_settings import setups_in
 from consensus_bench.folder.study import read_pooled, read_results
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.limits import metrics_of
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
-from consensus_bench.measure.metrics.definition import RATE, TIME_UNTIL, Metric, samples_needed
+from consensus_bench.measure.metrics.definition import RATE, TIME_UNTIL, Metric, metrics_in, samples_needed
 from consensus_bench.measure.metrics.weighted import WEIGHTED_COLUMNS, mean_by_share
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
 from consensus_bench.report.elections import ElectionTimes
@@ -37,7 +37,7 @@ from consensus_bench.report.readers import kind_of
 from consensus_bench.simulation.clients import START_WITHIN_NS
 
 OF_KIND: Final[dict[str, dict[str, Metric]]] = {
-    "compare": {**BY_SITE.metrics, "throughput_ops": RATE},
+    "compare": metrics_in(SUMMARY_COLUMNS),
     "throughput": {**throughput.MEASUREMENTS.metrics},
     "failover": {**metrics_of((failover.MEASUREMENTS, failover.OF_WRITES))},
     "elections": {"elect_ms": TIME_UNTIL, **elections.MEASUREMENTS.metrics},

@@ -25,6 +25,8 @@ class Sample(NamedTuple):
     by_seed: Mapping[Any, float]
     median: bool = False
     fault: str = ""
+    floor: float = 0.0
+    """No lower value is possible."""
 
 
 class WithIntervals:
@@ -76,7 +78,7 @@ def _estimate(sample: Sample) -> Interval:
     values = [*sample.by_seed.values()]
     if sample.fault:  # the reports print the nearest-rank median of trials
         return median_interval(values)._replace(mean=median_low(values))
-    return median_interval(values) if sample.median else interval(values)
+    return median_interval(values) if sample.median else interval(values).within(sample.floor)
 
 
 def _paired(sample: Sample, baseline: Mapping[Any, float]) -> tuple[float, ...]:

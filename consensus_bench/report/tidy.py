@@ -9,10 +9,10 @@ from typing import Any, Final
 
 from consensus_bench.folder.tables import write_csv
 from consensus_bench.report.frames import Frame
-from consensus_bench.report.model import Estimate, Row, Topic
+from consensus_bench.report.model import Estimate, Measure, Row, Topic
 
 _NAMES: Final = ("condition", "protocol", "site", "measure")
-_NUMBERS: Final = ("value", "low", "high", "seeds", "sd")
+_NUMBERS: Final = ("value", "low", "high", "seeds", "sd", "doubt")
 
 
 def tidy_rows(topics: Iterable[Topic]) -> list[dict[str, Any]]:
@@ -31,7 +31,8 @@ def tidy_frame(topics: Iterable[Topic]) -> Frame:
     import pandas as pd
 
     rows = tidy_rows(topics)
-    return pd.DataFrame(rows, columns=_columns(rows)).astype(dict.fromkeys(("value", "low", "high", "sd"), float))
+    types = {**dict.fromkeys(("value", "low", "high", "sd"), "float"), "doubt": "str"}
+    return pd.DataFrame(rows, columns=_columns(rows)).astype(types)
 
 
 def write_tidy(topics: Iterable[Topic], path: Path) -> None:
@@ -52,22 +53,26 @@ def _estimates(row: Row, where: Mapping[str, Any], condition: str) -> Iterator[d
         for measure, estimate in zip(row.measures, estimates, strict=True):
             if not math.isnan(estimate.value):
                 names = dict(zip(_NAMES, (condition, protocol, row.site, measure.key), strict=True))
-                yield {**where, **names, **_numbers(estimate)}
+                yield {**where, **names, **_numbers(estimate, measure)}
     for detail in row.details:
         if isinstance(detail, Row):
             yield from _estimates(detail, where, condition)
 
 
-def _numbers(estimate: Estimate) -> dict[str, float | None]:
-    """An end of the range that is open stays empty."""
+def _numbers(estimate: Estimate, measure: Measure) -> dict[str, float | str | None]:
+    """An end of the interval that is open stays empty."""
     values = [*map(float, estimate.by_seed.values())]
     has_spread = len(values) > 1 and all(map(math.isfinite, values))
+    low, high = estimate.confidence
+    ceiling = max(1.0, estimate.value) if "_share" in measure.key else math.inf
+    marks = ["≥" * estimate.is_least, "~" * estimate.is_rough, *estimate.doubts]
     return {
         "value": float(estimate.value),
-        "low": float(estimate.low) if math.isfinite(estimate.low) else None,
-        "high": float(estimate.high) if math.isfinite(estimate.high) else None,
+        "low": float(low) if math.isfinite(low) else None,
+        "high": float(min(high, ceiling)) if math.isfinite(high) else None,
         "seeds": len(values) or None,
         "sd": _deviation(values) if has_spread else None,
+        "doubt": "; ".join(dict.fromkeys(filter(None, marks))) or None,
     }
 
 

@@ -18,6 +18,7 @@ from consensus_bench.experiments.failover import tables as failover
 from consensus_bench.experiments.study.parts import columns as study_columns
 from consensus_bench.experiments.throughput import tables as throughput
 from consensus_bench.folder import latency_tables as compare
+from consensus_bench.folder.throughput import CAPACITY_COLUMNS
 from consensus_bench.live.deviation import COLUMNS as DEVIATION
 
 ROOT = Path(__file__).parents[2]
@@ -72,11 +73,19 @@ SCHEMAS = {
     ("compare", "metrics.csv"): compare.RECORDED,
     ("compare", "scorecard.csv"): scorecard.SCORECARD,
     ("compare", "scorecard_samples.csv"): scorecard.SAMPLES,
-    ("compare", "workloads.csv"): (*workloads.WORKLOADS, "site_1", "site_2", "site_3", *workloads.TAILS, "offered_ops"),
+    ("compare", "workloads.csv"): (
+        *workloads.WORKLOADS,
+        "site_1",
+        "site_2",
+        "site_3",
+        *workloads.TAILS,
+        "offered_ops",
+        "fastest_ms",
+    ),
     ("compare", "crash_trials.csv"): crash_trials.CrashTrial.__struct_fields__,
     ("compare", "crash.csv"): crash_tables.CRASH,
     ("compare", "crash_timeline.csv"): crash_tables.CRASH_TIMELINE,
-    ("throughput", "capacity.csv"): throughput.CAPACITY,
+    ("throughput", "capacity.csv"): tuple(CAPACITY_COLUMNS),
     ("throughput", "probes.csv"): throughput.PROBES,
     ("throughput", "lag.csv"): throughput.LAG,
     ("failover", "failover.csv"): failover.FAILOVER,

@@ -6,8 +6,8 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.document.winners import verdicts_as_data
 from consensus_bench.report.model import Row
-from consensus_bench.report.topics.downtime import downtime_topic, further_rows
-from consensus_bench.report.topics.downtime_scores import fault_scores
+from consensus_bench.report.topics.downtime import downtime_topic
+from consensus_bench.report.topics.downtime_scores import fault_scores, values_of
 from consensus_bench.report.topics.fault_trials import FaultTrials
 from consensus_bench.simulation.faults.parsing import parse_fault
 
@@ -38,7 +38,7 @@ def topic_of(*frames, **keys):
 
 def scores_of(*frames, **keys):
     trials = trials_of(*frames, **keys)
-    return fault_scores(trials, [*downtime_topic(trials).rows, *further_rows(trials)])
+    return values_of(fault_scores(trials, downtime_topic(trials)))
 
 
 def verdict_of(topic):

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final, NamedTuple
-
-from msgspec.structs import replace
+from typing import Any, Final
 
 from consensus_bench.experiments.comparison.scorecard import has_unanswered, leader_changes
 from consensus_bench.folder.latency_tables import (
@@ -19,30 +17,31 @@ from consensus_bench.folder.latency_tables import (
     costs_per_commit,
     replica_cells,
     rows_of_run,
+    sites_of,
 )
 from consensus_bench.folder.study import TOLERATED_COLUMN
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.lab import Lab
-from consensus_bench.measure.impact import trial_events
-from consensus_bench.measure.metrics.downtime import longest_outage_ms
+from consensus_bench.measure.metrics.gaps import longest_wait_ms, outages_ms
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN, beats_bound, independent_samples, jitter_cv
 from consensus_bench.measure.metrics.populations import POPULATION_COLUMNS, has_populations, populations
 from consensus_bench.measure.metrics.treatment import FAULT_COLUMNS, injected_faults
 from consensus_bench.measure.operations import Operations, window_of
-from consensus_bench.measure.outcome import Finished, Numbers
+from consensus_bench.measure.outcome import Finished, Numbers, Outcome
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.bounds import WriteQuorum, write_quorum
 from consensus_bench.scenario.ignored import warn_of_tiny_timeouts
 from consensus_bench.scenario.resolve import Setup
-from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
+from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT, Injected
 from consensus_bench.simulation.faults.kinds import ChangeMembers
 from consensus_bench.simulation.world_state import Settings
 
 RUN_COLUMNS: Final = ("fast_share", "commits", *OF_REPLICA, *BUSIEST, *POPULATION_COLUMNS)
 COLUMNS: Final = (
     *SUMMARY, TOLERATED_COLUMN, "leader_changes", BELOW_BOUND_COLUMN, *PER_COMMIT, "offered_ops", *RUN_COLUMNS,
+    "longest_wait_ms", "outage_ms",
 )  # fmt: skip
-WITH_FAULTS: Final = (*COLUMNS, *FAULT_COLUMNS, "outage_ms")
+WITH_FAULTS: Final = (*COLUMNS, *FAULT_COLUMNS)
 """Every row has these cells, but the table of a study without faults omits the last ones."""
 
 
@@ -68,24 +67,16 @@ def latency_rows(setup: Setup, run: Run, lab: Lab) -> tuple[list[Row], Finished]
     by_site = _cells_by_site(run, numbers, table)
     cause = numbers.diagnosis.cause if has_unanswered(outcome) else None
     faults = "; ".join(injected_faults(numbers.faults, run.settings)) or None
-    outages = {ALL: longest_outage_ms(table, trial_events(_Observed.of(run, numbers), table, 0))}
+    outages = _outages_ms(run, outcome, numbers)
+    wait_ms = longest_wait_ms(table, window_of(run.settings))
     site = SUMMARY.index("site")
-    return [(*row, *of_run, *by_site[row[site]], cause, faults, outages.get(row[site])) for row in rows], finished
+    return [(*row, *of_run, *by_site[row[site]], wait_ms, outages[row[site]], cause, faults) for row in rows], finished
 
 
-class _Observed(NamedTuple):
-    """Implements ``ObservedRun`` for a stored result."""
-
-    settings: Settings
-    fault_log: list[Injected]
-    suspicions: list[tuple[int, int]]
-    elections: list[tuple[int, int]]
-    group_elections: list[tuple[int, int, int]]
-
-    @classmethod
-    def of(cls, run: Run, numbers: Numbers) -> _Observed:
-        settings = replace(run.settings, duration_s=numbers.duration_s or run.settings.duration_s)
-        return cls(settings, numbers.faults, numbers.suspicions, numbers.elections, numbers.group_elections)
+def _outages_ms(run: Run, outcome: Outcome, numbers: Numbers) -> dict[str, float]:
+    faults = [range(each.start_ns, each.end_ns) for each in numbers.faults if each.outcome != NO_EFFECT]
+    elections_ns = [at_ns for at_ns, _ in leader_changes(run, outcome)]
+    return outages_ms(outcome.operations, sites_of(run), window_of(run.settings), faults, elections_ns)
 
 
 def _cells_by_site(run: Run, numbers: Numbers, operations: Operations) -> dict[str, tuple[Any, ...]]:

@@ -167,6 +167,7 @@ class SiteMetric(msgspec.Struct, frozen=True):
     heading: str = ""
     meaning: str = ""
     metric: Metric | None = None
+    cell: type = float
 
 
 SITE_METRICS: Final[Mapping[str, SiteMetric]] = {
@@ -185,8 +186,8 @@ SITE_METRICS: Final[Mapping[str, SiteMetric]] = {
         "Max gap: the longest time without a response at the site while an operation was in flight.",
         TIME,
     ),
-    "unanswered": SiteMetric(unanswered, sum, metric=FAILURES),
-    "given_up": SiteMetric(given_up, sum),
+    "unanswered": SiteMetric(unanswered, sum, metric=FAILURES, cell=int),
+    "given_up": SiteMetric(given_up, sum, cell=int),
 }
 """The metrics by column of ``summary.csv``. A name ends in its unit, ``_ms`` or ``_share``, unless it is a count."""
 

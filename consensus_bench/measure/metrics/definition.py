@@ -23,6 +23,9 @@ TIME = Metric("ms", "lower")
 TIME_UNTIL = Metric("ms", "lower", empty_is_unbounded=True)
 RATE = Metric("ops/s", "higher")
 FAILURES = Metric("", "lower")
+CPU_TIME = Metric("µs", "lower")
+COST = Metric("", "lower")
+MERIT = Metric("", "higher")
 
 
 class Column(NamedTuple):
@@ -34,14 +37,18 @@ class Column(NamedTuple):
     """With one, the column is summarized in the report, ``results.csv`` and ``scores``, also of a study."""
     is_event: bool = False
     """Whether the report reads an empty cell as "never"."""
+    section: str = ""
+    """The part of a study's report that has its table, such as "Resource use"."""
+    digits: int = 1
+    """The decimal places in that table."""
     cell: type = float
     """The type of a cell that is not empty. ``columns_of`` takes it from the field."""
 
 
-def columns_of(row: type) -> dict[str, Column]:
-    """Return the declaration of each field of ``row``, in the order of its table."""
+def columns_of(*rows: type) -> dict[str, Column]:
+    """Return the declaration of each field of the ``rows``, in the order of their table."""
     found = {}
-    for name, hint in get_type_hints(row, include_extras=True).items():
+    for name, hint in (each for row in rows for each in get_type_hints(row, include_extras=True).items()):
         cells, column = get_args(hint) if get_origin(hint) is Annotated else (hint, Column())
         found[name] = column._replace(cell=next(iter(get_args(cells)), cells))
     return found
@@ -73,7 +80,7 @@ def is_open_gap(row: Mapping[str, Any], name: str) -> bool:
     def number(column: str) -> float:
         return float(row.get(column) or 0)
 
-    if name == "silence_ms":
+    if name.endswith(("silence_ms", "outage_ms")):
         return number("unanswered") > 0
     if name in ("unavailable_ms", "downtime_ms", "other_sites_ms"):
         return number("failed") > 0 or number("downtime_ms") == math.inf

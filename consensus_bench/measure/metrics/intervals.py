@@ -33,6 +33,12 @@ class Interval(NamedTuple):
         """Whether the interval contains ``value``."""
         return self.low <= value <= self.high
 
+    def within(self, floor: float = 0.0, ceiling: float = math.inf) -> Interval:
+        """Cut off the impossible values. The estimate stays inside, and an open end stays open."""
+        low = min(self.mean, max(self.low, floor)) if math.isfinite(self.low) else self.low
+        high = max(self.mean, min(self.high, ceiling)) if math.isfinite(self.high) else self.high
+        return Interval(self.mean, low, high)
+
     @property
     def half(self) -> float:
         """The larger distance from the estimate to an end of the interval."""

@@ -43,7 +43,8 @@ def _samples(run: ComparisonFolder, kind: str) -> list[Sample]:
         counts = runs.by_seed(name, prefixed(kind, "count")).values()
         if ms and min(counts, default=0) >= MIN_SAMPLES.get(column, 0):
             by_seed = dict.fromkeys(ms, math.inf) if math.inf in ms.values() else ms
-            samples.append(Sample(name, prefixed(kind or OWN, column), by_seed, is_heavy_tailed))
+            floor = runs.floor(name, prefixed(kind, column))
+            samples.append(Sample(name, prefixed(kind or OWN, column), by_seed, is_heavy_tailed, floor=floor))
     return samples
 
 

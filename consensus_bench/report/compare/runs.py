@@ -5,10 +5,9 @@ from __future__ import annotations
 import math
 from typing import Final
 
-from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.measure.metrics.treatment import load_start_s
-from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, TOO_SHORT
+from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import injected_rows
 from consensus_bench.report.common.setup.groups import has_several_groups, longest_waits_ms
 from consensus_bench.report.compare.samples.too_fast import too_fast
@@ -28,7 +27,6 @@ def latency_runs(run: ComparisonFolder) -> LatencyRuns:
     rows[BELOW_BOUND_COLUMN] = rows["protocol"].isin(too_fast(run))
     rows["leader_changes"] = rows["protocol"].map(scorecard_column(run, "leader_changes"))
     rows["falls_behind"] = _falls_behind(run, rows)
-    rows.loc[_never_recovers(run, rows), "outage_ms"] = math.inf
     if len(run.faults):
         rows["injected_faults"] = _injected_faults(run, rows)
     if has_several_groups(run.recorded):
@@ -57,26 +55,6 @@ def _injected_faults(run: ComparisonFolder, rows: Frame) -> list[str]:
     faults = faults.assign(fault=faults["fault"].where(faults["fault"].isin(listed), faults["kind"]))
     by_run = faults.groupby(["protocol", "seed"])["fault"].agg("; ".join).to_dict()
     return [by_run.get(key, "") for key in zip(rows["protocol"], rows["seed"], strict=True)]
-
-
-def _never_recovers(run: ComparisonFolder, rows: Frame) -> list[bool]:
-    """Mark the rows whose clients wait in vain from before the end of the load onwards, with any seed."""
-    if not rows["unanswered"].any() or not len(run.operations):
-        return [False] * len(rows)
-    down = {(protocol, "ALL") for protocol, _ in _down(run, ["seed"])}
-    down |= {(protocol, site) for protocol, _, site in _down(run, ["seed", "site"])}
-    return [key in down for key in zip(rows["protocol"], rows["site"], strict=True)]
-
-
-def _down(run: ComparisonFolder, by: list[str]) -> list[tuple[str, ...]]:
-    """If a group of clients had a response in the load's last second, its last request must never get one."""
-    operations = run.operations
-    waits = operations["answered_ns"].isna() & operations.reindex(columns=["given_up_ns"])["given_up_ns"].isna()
-    groups = operations.assign(waits=waits).sort_values("due_ns").groupby(["protocol", *by], observed=True)
-    quiet_ns = run.recorded.scenario.duration * NS_PER_S - groups["answered_ns"].max().fillna(0)
-    is_long_quiet = groups["waits"].any() & (quiet_ns > OUTAGE_MS * NS_PER_MS)
-    is_down = is_long_quiet | (groups["waits"].last() & (quiet_ns > 0))
-    return list(is_down.index[is_down.to_numpy(bool)])
 
 
 def infinite_label(run: ComparisonFolder, protocol: str) -> str:

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import math
 
+from consensus_bench.folder.scores import OF_SWEEPS
 from consensus_bench.report.common.outcomes.verdicts import notable_tolerance
-from consensus_bench.report.common.setup.groups import has_several_groups
-from consensus_bench.report.compare.failover import failover_scores
+from consensus_bench.report.compare.failover import failover_scores, failover_topic
 from consensus_bench.report.compare.runs import latency_runs
 from consensus_bench.report.compare.throughput import throughput_scores
 from consensus_bench.report.frames import Frame, protocol_table, records
 from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembering
-from consensus_bench.report.topics.availability import longest_gap_ms, worst_site_gap_ms
-from consensus_bench.report.topics.latency_runs import LatencyRuns
-from consensus_bench.report.topics.latency_scores import Scores, if_supported, latency_scores
+from consensus_bench.report.model import Row
+from consensus_bench.report.topics.downtime_scores import single_measures, values_of
+from consensus_bench.report.topics.latency_scores import Scores, if_supported, latency_scores, outage_scores
+from consensus_bench.report.topics.outage_times import MAIN
 
 
 @remembering()
@@ -23,8 +24,8 @@ def comparison_scores(run: ComparisonFolder) -> Frame:
     columns: Scores = {}
     if len(run.summary):
         runs = latency_runs(run)
-        columns = latency_scores(runs) | _of_other_workloads(run) | _outages(runs) | _counts(runs)
-    columns |= {**throughput_scores(run), **failover_scores(run)}
+        columns = latency_scores(runs) | _of_other_workloads(run) | outage_scores(runs)
+    columns |= {**throughput_scores(run), **failover_scores(run), **_crash_columns(run)}
     if counts := notable_tolerance(run.recorded):
         columns["tolerated_failures"] = {**counts}
     return protocol_table(columns, run.protocols)
@@ -39,26 +40,16 @@ def _of_other_workloads(run: ComparisonFolder) -> Scores:
     return columns
 
 
-def _outages(runs: LatencyRuns) -> Scores:
-    """A silence is unbounded if its outage is. Gaps would not show an outage of some groups."""
-    protocols = runs.protocols
-    if has_several_groups(runs.manifest):
-        return {"longest_wait_ms": {name: runs.most(name, "longest_wait_ms") for name in protocols}}
-
-    def silence_ms(name: str, site: str) -> float:
-        return math.inf if longest_gap_ms(runs, name, site) == math.inf else runs.most(name, "silence_ms", site)
-
-    def worst_silence_ms(name: str) -> float:
-        return max((ms for site in runs.sites if not math.isnan(ms := silence_ms(name, site))), default=math.nan)
-
-    return {
-        "silence_ms": {name: silence_ms(name, "ALL") for name in protocols},
-        "site_silence_ms": {name: worst_silence_ms(name) for name in protocols},
-        "outage_ms": {name: longest_gap_ms(runs, name) for name in protocols},
-        "site_outage_ms": {name: worst_site_gap_ms(runs, name) for name in protocols},
-    }
+def crash_scores(run: ComparisonFolder) -> dict[str, Row]:
+    """Return the rows on the leader crash under the names that ``failover`` gives them."""
+    topic = failover_topic(run)
+    found = single_measures(topic.rows if topic else ())
+    return {name: row for name, row in found.items() if name in OF_SWEEPS and row.condition == MAIN}
 
 
-def _counts(runs: LatencyRuns) -> Scores:
-    columns = ("unanswered", "given_up", "leader_changes")
-    return {column: {name: runs.value(name, column) for name in runs.protocols} for column in columns}
+def _crash_columns(run: ComparisonFolder) -> Scores:
+    """The surviving sites have a p95 column, even if the trials are too few for it."""
+    columns = values_of(crash_scores(run))
+    for stem in (stem for stem in ("downtime", "longest_wait") if f"{stem}_p50_ms" in columns):
+        columns.setdefault(f"{stem}_p95_ms", {})
+    return columns

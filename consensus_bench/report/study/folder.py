@@ -170,5 +170,5 @@ def next_command(folder: Path) -> str:
     [fixed] = evenly([*lines_along(study.by_seed(first), charts.axis)], 1)
     where = [f"--where={key}={value_text(value)}" for key, value in zip(others, fixed, strict=True)]
     selection = ["--by", *others] if len(others) == 1 and charts.joint(first) else where
-    y = ["--y", charts.changing.plotted_name] if charts.changing else []
+    y = ["--y", charts.changing.name] if charts.changing else []
     return quoted("plot", folder, "--x", charts.x, *y, *selection)

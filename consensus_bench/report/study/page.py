@@ -23,7 +23,7 @@ from consensus_bench.report.study.configuration import configuration
 from consensus_bench.report.study.export import write_frame
 from consensus_bench.report.study.folder import StudyReport, read_study
 from consensus_bench.report.study.notes import doubt_notes
-from consensus_bench.report.study.scores import Score
+from consensus_bench.report.study.scores import FAILOVER, Score
 from consensus_bench.report.study.tables import score_table, site_tables, verdict_table
 
 if TYPE_CHECKING:
@@ -134,8 +134,9 @@ def _score_tables(study: StudyReport, scores: Sequence[Score]) -> Iterator[Table
     for score in scores if len(study.points) <= _MAX_TABULATED else ():
         if study.is_informative(score):
             rows = {study.labels(point): each.row_of(score) for point, each in study.combinations.items()}
-            centre = "median" if score.uses_medians(study.kind) else "mean"
-            yield score_table(f"{score.title}, {centre} over seeds", study.shown, rows, study.protocols, score.measure)
+            is_mean = score.column and score.section != FAILOVER
+            caption = f"{score.title}, mean over seeds" if is_mean else score.title
+            yield score_table(caption, study.shown, rows, study.protocols, score.measure)
 
 
 def _site_tables(study: StudyReport) -> list[Table]:

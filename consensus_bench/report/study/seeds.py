@@ -5,13 +5,33 @@ from __future__ import annotations
 from collections.abc import Mapping
 from statistics import fmean
 
+from consensus_bench.folder.study import FAULT_LATENCIES
+
 
 class Seeds(dict[int, float]):
-    """The values of single runs by seed. ``pooled`` is that of all their operations together, if it is known."""
+    """The values of single runs by seed. ``pooled`` is that of all their operations together, if it is known.
 
-    def __init__(self, by_seed: Mapping[int, float], pooled: float | None) -> None:
+    No value below ``floor`` is possible.
+    """
+
+    def __init__(self, by_seed: Mapping[int, float], pooled: float | None, floor: float = 0.0) -> None:
         super().__init__(by_seed)
         self.pooled = pooled
+        self.floor = floor
+
+
+def uses_medians(column: str, outages: bool) -> bool:
+    """Whether the median combines a stored ``column`` of the runs, as it does in trials of ``outages``.
+
+    Counts, such as failed operations, always use the mean, because a median would hide rare failures. So do
+    the latencies around a fault, as in ``failover``.
+    """
+    return outages and column.endswith(("_ms", "_ops", "_share")) and column not in FAULT_LATENCIES
+
+
+def floor_of(runs: Mapping[int, float]) -> float:
+    """Return the lowest possible value."""
+    return runs.floor if isinstance(runs, Seeds) else 0.0
 
 
 def pooled_of(runs: Mapping[int, float]) -> float | None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from statistics import fmean
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -21,6 +22,7 @@ _MEDIAN: Final = Measure(
     key="p50_ms", name="median", number=rounded, unit="ms", words={math.inf: "timed out"}, better="lower", paired="t"
 )
 _TAIL: Final = replace(_MEDIAN, key="p99_ms", name="p99")
+_EXTREMES: Final[dict[str, Callable[[list[float]], float]]] = {"min_ms": min, "max_ms": max}
 
 
 def series_topic(series: Iterable[Mapping[str, Any]]) -> Topic:
@@ -38,6 +40,22 @@ def series_topic(series: Iterable[Mapping[str, Any]]) -> Topic:
     row = Row(condition="election", label="", measures=(_MEDIAN, _TAIL), cells=cells)
     praise = ("elects a leader soonest", "elect a leader soonest")
     return Topic(metric="elections", heading="time to elect a leader", praise=praise, rows=(row,))
+
+
+def series_scores(series: Iterable[Mapping[str, Any]]) -> dict[str, dict[str, float]]:
+    """Return the ``scores`` of ``elections`` over all seeds: the totals, the extremes, and the means of the others."""
+    by_protocol: dict[str, list[Mapping[str, Any]]] = {}
+    for each in series:
+        by_protocol.setdefault(each["protocol"], []).append(each)
+
+    scores: dict[str, dict[str, float]] = {}
+    for protocol, own in by_protocol.items():
+        for name, column in {"trials": "elections", "without_leader": "without_leader"}.items():
+            scores.setdefault(name, {})[protocol] = sum(each.get(column, math.nan) for each in own)
+        for name in (name for name in TIMES if name in own[0]):
+            times = [math.inf if math.isnan(each[name]) else each[name] for each in own]
+            scores.setdefault(name, {})[protocol] = _EXTREMES.get(name, fmean)(times)
+    return scores
 
 
 def election_topic(protocol: str, elect_ms: Sequence[float | None]) -> Topic:
@@ -80,7 +98,7 @@ def _times(protocol: str, elect_ms: Sequence[float | None]) -> Iterator[Row]:
 
 
 def _mean(by_trial: Mapping[int, float]) -> Estimate:
-    mean, low, high = student_interval([*by_trial.values()])
+    mean, low, high = student_interval([*by_trial.values()]).within()
     return Estimate(mean, min(by_trial.values()) if math.isinf(mean) else low, high, by_trial)
 
 

@@ -10,10 +10,12 @@ from typing import Any, Final, TypeAlias
 
 from msgspec.structs import replace
 
+from consensus_bench.folder.latency_tables import FASTEST
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.measure.metrics.by_kind import prefixed
+from consensus_bench.measure.metrics.by_kind import prefixed, split_kind
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.measure.metrics.treatment import missed
+from consensus_bench.measure.metrics.weighted import WEIGHTED_COLUMNS
 from consensus_bench.report.common.outcomes.caveats import too_short, with_local_reads
 from consensus_bench.report.common.outcomes.verdicts import is_left_to_chance
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
@@ -25,6 +27,7 @@ PooledCells: TypeAlias = Mapping[tuple[str, str, str], Mapping[str, float]]
 """By protocol, site and metric, and then by column."""
 
 _POOLED: Final = "ALL"
+_PERCENTILES: Final = ("p50_ms", "p90_ms", "p95_ms", "p99_ms", "p999_ms")
 _STEADY_FACTOR: Final = 1.05
 _ELECTED_FACTOR: Final = 2.0
 """How far another seed can move a mean: without an election, and if chance picks a new leader's site."""
@@ -36,8 +39,8 @@ class LatencyRuns:
     """The rows of ``summary.csv``, or those of one combination of a study, with the manifest of their runs.
 
     Rows that pool the seeds are used if there are any. A study has their latencies apart, in ``pooled``. Its further
-    columns are optional: ``leader_changes``, ``injected_faults``, ``below_lower_bound``, ``falls_behind`` and
-    ``outage_ms``.
+    columns are optional: ``leader_changes``, ``injected_faults``, ``below_lower_bound``, ``falls_behind``,
+    ``outage_ms`` and ``longest_wait_ms``.
     """
 
     def __init__(self, rows: Frame, manifest: Manifest, pooled: PooledCells | None = None) -> None:
@@ -104,7 +107,18 @@ class LatencyRuns:
         column = prefixed(kind, statistic)
         value = self.value(protocol, column, site, metric)
         by_seed = self.by_seed(protocol, column, site, metric)
-        return latency_estimate(value, by_seed, self.luck(protocol), is_tail=statistic not in ("mean_ms", "p50_ms"))
+        floor = self.floor(protocol, column, site, metric)
+        is_tail = statistic not in ("mean_ms", "p50_ms")
+        return latency_estimate(value, by_seed, self.luck(protocol), is_tail=is_tail, floor=floor)
+
+    def floor(self, protocol: str, column: str, site: str = ALL_SITES, metric: str = "execute") -> float:
+        """Return the lowest value that ``column`` can have: the fastest operation or, for a tail, the median."""
+        kind, statistic = split_kind(WEIGHTED_COLUMNS.get(column, column))
+        if statistic.startswith("staleness") or not statistic.endswith(("mean_ms", *_PERCENTILES)):
+            return 0.0
+        below = [FASTEST, "p50_ms"] if statistic in _PERCENTILES[1:] else [FASTEST]
+        by_seed = (self.by_seed(protocol, prefixed(kind, name), site, metric) for name in below)
+        return max(min(filter(math.isfinite, each.values()), default=0.0) for each in by_seed)
 
     def luck(self, protocol: str) -> float:
         """Return the factor by which another seed can move a mean. It is infinite if each draws its own faults."""
@@ -175,18 +189,20 @@ def is_drawn(manifest: Manifest, protocol: str) -> bool:
     return is_left_to_chance(manifest, [protocol])
 
 
-def latency_estimate(value: float, by_seed: Mapping[int, float], luck: float, *, is_tail: bool) -> Estimate:
+def latency_estimate(
+    value: float, by_seed: Mapping[int, float], luck: float, *, is_tail: bool, floor: float = 0.0
+) -> Estimate:
     """Give a latency the confidence interval of its seeds. A single seed bounds no tail, and a mean by ``luck``."""
     if math.isnan(value):
         return NOT_MEASURED
     if math.isinf(value):
         return Estimate(value, value, value, by_seed)
 
-    found = of_seeds(by_seed, value, is_steady=False, is_tail=is_tail)
+    found = of_seeds(by_seed, value, is_steady=False, is_tail=is_tail, floor=floor)
     if is_tail or not by_seed or (len(by_seed) == 1 and math.isinf(luck)):
-        return replace(found, low=max(found.low, 0.0))
+        return replace(found, low=max(found.low, min(floor, value)))
     if len(by_seed) == 1:
-        return replace(found, low=value / luck, high=value * luck)
+        return replace(found, low=max(value / luck, min(floor, value)), high=value * luck)
     return replace(found, low=min(value, max(found.low, _BELOW_BEST_SEED * min(by_seed.values()))))
 
 

@@ -1,39 +1,37 @@
-"""The columns of ``scores`` on latency and availability. They are the same for every workload and command."""
+"""The columns of ``scores`` on latency and availability, for a comparison and for each combination of a study."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator
-from typing import Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
-from consensus_bench.measure.metrics.by_kind import prefixed
+from consensus_bench.folder.scores import LATENCY_SOURCES
+from consensus_bench.measure.metrics.by_kind import prefixed, split_kind, variants
+from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
+from consensus_bench.report.common.setup.groups import has_several_groups
+from consensus_bench.report.topics.availability import longest_gap_ms, worst_site_gap_ms
 from consensus_bench.report.topics.latency import MIN_SAMPLES
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 
 Scores: TypeAlias = dict[str, dict[str, float]]
 """By column and protocol."""
 
-STATISTICS: Final = ("p50_ms", "mean_ms", "p90_ms", "p99_ms")
-_LATENCIES: Final = {
-    "commit": ("commit", ""),
-    "execute": ("execute", ""),
-    "read": ("execute", "read"),
-    "write": ("execute", "write"),
-}
-"""By the prefix of their columns, the metric and the kind of operation."""
-LATENCY_SCORES: Final = {
-    f"{prefix}_{statistic}": (metric, prefixed(kind, statistic))
-    for prefix, (metric, kind) in _LATENCIES.items()
-    for statistic in STATISTICS
-}
-"""Each column, with the metric and the column of ``summary.csv`` that it has."""
+_SAMPLES: Final = ("count", *variants(["count"]), "staleness_count")
 
 
 def latency_scores(runs: LatencyRuns) -> Scores:
     """A value is NaN if there are too few operations for it, or none of its kind."""
-    scores = dict(_latencies(runs))
-    scores["staleness_p99_ms"] = {name: runs.value(name, "staleness_p99_ms") for name in runs.protocols}
-    scores["in_time_share"] = {name: runs.value(name, "in_time_share") for name in runs.protocols}
+    scores: Scores = {}
+    for score, (metric, column) in LATENCY_SOURCES.items():
+        kind, statistic = split_kind(column)
+        scores[score] = {
+            name: if_supported(
+                statistic, runs.value(name, column, metric=metric), runs.total(name, prefixed(kind, "count"))
+            )
+            for name in runs.protocols
+        }
+    for column in ("staleness_p99_ms", "in_time_share"):
+        scores[column] = {name: runs.value(name, column) for name in runs.protocols}
     return scores
 
 
@@ -42,12 +40,36 @@ def if_supported(statistic: str, value: float, count: float) -> float:
     return value if statistic not in MIN_SAMPLES or count >= MIN_SAMPLES[statistic] else math.nan
 
 
-def _latencies(runs: LatencyRuns) -> Iterator[tuple[str, dict[str, float]]]:
-    for prefix, (metric, kind) in _LATENCIES.items():
-        counts = {name: runs.total(name, prefixed(kind, "count")) for name in runs.protocols}
-        for statistic in STATISTICS:
-            values = {name: runs.value(name, prefixed(kind, statistic), metric=metric) for name in runs.protocols}
-            yield (
-                f"{prefix}_{statistic}",
-                {name: if_supported(statistic, values[name], counts[name]) for name in values},
-            )
+def outage_scores(runs: LatencyRuns) -> Scores:
+    """Return the longest gaps of any run, and the counts."""
+    counts = {"unanswered": runs.total, "given_up": runs.total, "leader_changes": runs.most}
+    return _gaps(runs) | {key: {name: over(name, key) for name in runs.protocols} for key, over in counts.items()}
+
+
+def _gaps(runs: LatencyRuns) -> Scores:
+    """A silence is unbounded if its outage is. Gaps would not show an outage of some groups."""
+    protocols = runs.protocols
+    if has_several_groups(runs.manifest):
+        return {"longest_wait_ms": {name: runs.most(name, "longest_wait_ms") for name in protocols}}
+
+    def silence_ms(name: str, site: str) -> float:
+        return math.inf if longest_gap_ms(runs, name, site) == math.inf else runs.most(name, "silence_ms", site)
+
+    def worst_silence_ms(name: str) -> float:
+        return max((ms for site in runs.sites if not math.isnan(ms := silence_ms(name, site))), default=math.nan)
+
+    return {
+        "silence_ms": {name: silence_ms(name, "ALL") for name in protocols},
+        "site_silence_ms": {name: worst_silence_ms(name) for name in protocols},
+        "outage_ms": {name: longest_gap_ms(runs, name) for name in protocols},
+        "site_outage_ms": {name: worst_site_gap_ms(runs, name) for name in protocols},
+    }
+
+
+def latency_evidence(runs: LatencyRuns, protocol: str) -> dict[str, Any]:
+    """Return what a limit on these scores needs: the numbers of samples, and the latencies however few those are."""
+    latencies = {
+        name: runs.value(protocol, column, metric=metric) for name, (metric, column) in LATENCY_SOURCES.items()
+    }
+    samples = {column: runs.total(protocol, column) for column in _SAMPLES}
+    return {**latencies, **samples, BELOW_BOUND_COLUMN: protocol in runs.too_fast}

@@ -65,8 +65,10 @@ def _estimate(condition: str, measure: Measure, seeds: Sequence[dict[str, Any]],
         return NOT_MEASURED
 
     count = sum(each["count"] for each in seeds)
-    found = latency_estimate(fmean(by_seed.values()), by_seed, runs.luck(protocol), is_tail=measure is P99)
+    is_tail = measure is P99
+    floor_ms = min(each.get("p50_ms", 0) for each in seeds) if is_tail else runs.floor(protocol, MEAN.key)
+    found = latency_estimate(fmean(by_seed.values()), by_seed, runs.luck(protocol), is_tail=is_tail, floor=floor_ms)
     doubts = [each for each in fairness_doubts(runs, protocol) if each is not OWN_OVERLOAD or condition != "load_sweep"]
     if count < LEAST_OPERATIONS and math.isfinite(found.value):
         doubts.append(TOO_FEW)
-    return widened(marked_tail(found, count) if measure is P99 else found, doubts)
+    return widened(marked_tail(found, count) if is_tail else found, doubts)

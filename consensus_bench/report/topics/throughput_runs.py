@@ -53,6 +53,7 @@ def high_load_rows(levels: Frame, all_levels: Frame, found: Mapping[str, Maximum
 
     counts = all_levels.merge(runs[["protocol", "seed", "offered_ops"]]).groupby("protocol")["count"].sum()
     by_protocol = split_by(runs, "protocol")
+    idle_ms = levels[share < HIGH_LOAD - _SAME_LOAD].groupby("protocol")["p50_ms"].min()
     yield Row(
         condition="near_maximum",
         label=f"{f'{kind}s' if kind else 'latency'} at {100 * HIGH_LOAD:g} % load",
@@ -61,15 +62,20 @@ def high_load_rows(levels: Frame, all_levels: Frame, found: Mapping[str, Maximum
             for column in columns
         ),
         cells={
-            name: tuple(_latency(by_protocol[name], column, counts[name] < _ROUGH_BELOW) for column in columns)
+            name: tuple(
+                _latency(by_protocol[name], column, counts[name] < _ROUGH_BELOW, idle_ms.get(name, 0.0))
+                for column in columns
+            )
             for name in found
         },
     )
 
 
-def _latency(runs: Frame, column: str, is_short: bool) -> Estimate:
+def _latency(runs: Frame, column: str, is_short: bool, idle_ms: float) -> Estimate:
+    """The median does not fall below that at a lighter load, ``idle_ms``, nor a tail below the median."""
+    floor_ms = {"p50_ms": idle_ms, "p99_ms": runs["p50_ms"].min()}.get(column, 0.0)
     by_seed = dict(zip(map(int, runs["seed"]), runs[column], strict=True))
-    found = of_seeds(by_seed, is_steady=False, is_tail=column != "p50_ms")
+    found = of_seeds(by_seed, is_steady=False, is_tail=column != "p50_ms", floor=floor_ms)
     return replace(found, is_rough=found.is_rough or bool(is_short))
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from consensus_bench.folder.comparison import HEAVY_LOAD
+from consensus_bench.folder.latency_tables import FASTEST
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.estimates import NOT_MEASURED
 from consensus_bench.report.formatting import plural
@@ -67,8 +68,9 @@ def _estimate(
     pooled_ms = ms.pop("ALL")
     by_seed = {int(seed): value for seed, value in ms.items() if not math.isnan(value)}
     count = stored["ALL"].get("count", math.nan)
+    floor_ms = stored["ALL"].get(FASTEST, 0.0)
 
-    found = latency_estimate(pooled_ms, by_seed, runs.luck(protocol), is_tail=measure is P99)
+    found = latency_estimate(pooled_ms, by_seed, runs.luck(protocol), is_tail=measure is P99, floor=floor_ms)
     found = marked_tail(found, count) if measure is P99 else found
     return widened(found, _doubts(workload, protocol, runs, count))
 

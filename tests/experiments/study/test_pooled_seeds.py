@@ -18,6 +18,7 @@ from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.folder.latency_tables import SUMMARY, summary_table
 from consensus_bench.folder.manifest_file import read_manifest, write_manifest
 from consensus_bench.folder.pooled_runs import POOLED_COLUMNS
+from consensus_bench.folder.scores import OVER_ALL_RUNS
 from consensus_bench.folder.study import MEASUREMENTS, POOLED_FILE, read_pooled, read_results, stored_keys
 from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.limits import Limit, verdicts
@@ -117,7 +118,7 @@ def test_a_limit_judges_all_seeds_together(folder):
         approx(of_compare().at[("raft", "D", "execute"), "p50_ms"], rel=WIDTH),
         "size=16 site=D",
     )
-    assert {*WITH_FAULTS} & {*measurements().metrics} <= {*POOLED_COLUMNS}
+    assert {*WITH_FAULTS} & {*measurements().metrics} <= {*POOLED_COLUMNS, *OVER_ALL_RUNS}
 
 
 @pytest.mark.slow
@@ -145,7 +146,7 @@ def test_a_folder_without_pooled_rows_averages_and_says_so(folder, tmp_path):
     editable_copy(folder, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns(POOLED_FILE))
     study = StudyReport(tmp_path)
     runs = study.results.query("protocol == 'raft' and site == 'ALL' and metric == 'execute'")
-    assert study.scores.at[(16, "raft"), "execute_p99_ms"] == approx(runs["p99_ms"].mean())
+    assert study.scores.at[(16, "raft"), "execute_p50_ms"] == approx(runs["p50_ms"].mean())
     assert sum("means over" in note for note in study.notes) == 1
 
 

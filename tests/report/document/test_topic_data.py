@@ -40,7 +40,7 @@ def test_the_tidy_table_has_each_estimate_with_its_settings(tmp_path):
     own = replace(own, where={"conflict": 10})
     topics = [topic(own, by_site=(replace(own, site="x", details=()),)), topic(own)]
     write_tidy(topics, tmp_path / "results.csv")
-    frame = pd.read_csv(open_csv(tmp_path / "results.csv"))
+    frame = pd.read_csv(open_csv(tmp_path / "results.csv"), dtype={"doubt": "str"})
 
     pd.testing.assert_frame_equal(frame, tidy_frame(topics), atol=1e-6)
     assert "'=a" in (tmp_path / "results.csv").read_text()

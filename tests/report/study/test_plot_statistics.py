@@ -73,7 +73,7 @@ def test_with_varied_weights_each_run_has_its_own(tmp_path):
 def test_downtime_is_that_of_all_sites_at_once(tmp_path):
     found = consensus_bench.plot(study(tmp_path, downtime_ms=900.0), "clients", y="downtime_ms")
     assert found.spec.label("downtime_ms", {}) == "downtime, ms\n(all sites at once)"
-    assert "--site" in found.notes[-1]
+    assert "site_downtime_ms" in found.notes[-1]
 
 
 def test_unbounded_points_are_named(tmp_path):
@@ -126,7 +126,7 @@ def test_a_name_of_scores_selects_its_metric_and_weights(tmp_path, site):
     assert [{*values} for values in found] == ([{202}, {192}] if site else [{122}, {112}])
 
 
-def test_a_stored_column_keeps_its_definition_and_that_of_scores_has_a_prefix(tmp_path):
+def test_a_stored_column_keeps_its_definition_and_the_worst_site_has_a_prefix(tmp_path):
     """Downtimes are nearest-rank medians of the worst-hit site. All sites at once are down for less."""
     rows = [
         {"at": 1, "protocol": "raft", "seed": seed, "fault": "crash", "site": site, "given_up": 0, "failed": 0}
@@ -141,7 +141,7 @@ def test_a_stored_column_keeps_its_definition_and_that_of_scores_has_a_prefix(tm
     worst = consensus_bench.plot(tmp_path, "at", y="site_downtime_ms")
     assert (*stored.points["downtime_ms"], *worst.points["site_downtime_ms"]) == (46, 201)
     assert "site_downtime_ms" in stored.notes[-1] and not any("site_downtime_ms" in note for note in worst.notes)
-    assert [*StudyReport(tmp_path).scores["downtime_ms"]] == [201]
+    assert [*StudyReport(tmp_path).scores["downtime_p50_ms"]] == [201]
 
 
 @pytest.mark.parametrize(
@@ -169,7 +169,7 @@ def test_a_saturated_load_is_drawn_at_the_top(tmp_path):
     [axes] = consensus_bench.plot(tmp_path, "throughput_ops", y="execute_p50_ms").figure().axes
     raft, epaxos = (line.get_xydata().tolist() for line in axes.lines if line.get_label() == "_guide")
     top = axes.lines[-1].get_ydata()[0]
-    assert (raft, epaxos) == ([[20, 122], [80, top]], [[80, 122]])
+    assert (raft, epaxos) == ([[20, 122], [80, top]], [])
     assert 122 < top < axes.get_ylim()[1] and max(axes.get_yticks()) < top
 
 
