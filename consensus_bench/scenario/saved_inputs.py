@@ -67,20 +67,28 @@ def _with_former_columns(workload: Any, folder: Path) -> Any:
     if not former or has_changed(trace, trace, folder):
         return workload
 
-    try:
-        read = trace_of(parse_workload(table))
-        today = optional_columns(read.assumptions)
-        if "site" in read.loose and former.get("site_column") == NONE:  # the replay decides, as it did then
-            today["site_column"] = NONE
-    except ConfigError:
-        today = {}
-    differing = {key: title for key, title in former.items() if today.get(key) != title}
-    if not differing:
+    if _is_read_as(table, former):
         return workload
 
+    differing = dict(former)
+    for key in former:
+        fewer = {name: title for name, title in differing.items() if name != key}
+        if _is_read_as(table | fewer, former):
+            differing = fewer
     settings = " ".join(flag(key, title) for key, title in differing.items())
     warn_once(f"{trace.given} is read as in the run in {folder}, with {settings}; check these columns")
     return table | differing
+
+
+def _is_read_as(workload: Mapping[str, Any], columns: Mapping[str, str]) -> bool:
+    try:
+        trace = trace_of(parse_workload(workload))
+    except ConfigError:
+        return False
+    found = optional_columns(trace.assumptions)
+    if "site" in trace.loose and columns.get("site_column") == NONE:  # the replay decides, as it did then
+        found["site_column"] = NONE
+    return columns.items() <= found.items()
 
 
 def with_recorded_matrix(settings: dict[str, Any], manifest: Mapping[str, Any], folder: Path) -> dict[str, Any]:
@@ -134,7 +142,7 @@ def checksum(each: Input) -> str:
     for file in table_files(each.path) if each.kind == "topology" else [each.path]:
         try:
             with opened(file) as stream:
-                digests.append(file_digest(stream, "sha256").hexdigest())  # type: ignore[arg-type]
+                digests.append(file_digest(stream, "sha256").hexdigest())  # type: ignore[call-overload]
         except OSError as error:
             raise ConfigError(f"{file}: cannot be read: {error.strerror}") from None
     return digests[0] if len(digests) == 1 else sha256(" ".join(digests).encode()).hexdigest()

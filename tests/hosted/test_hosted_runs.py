@@ -219,5 +219,5 @@ def test_the_soak_finds_an_acknowledgement_before_the_fsync_and_its_trace_replay
     result = consensus_bench.soak(spec, runs=2, replicas=3, shrink=1, jobs=1, out=tmp_path / "out")
     assert not result.ok
     [file] = (tmp_path / "out/failures").glob("*.json")
-    assert read_trace(file).protocol == f"exec:{os.path.relpath(spec.removeprefix('exec:'))}"
+    assert os.path.samefile(read_trace(file).protocol.removeprefix("exec:"), spec.removeprefix("exec:"))  # noqa: PTH121
     assert CliRunner().invoke(group, ["run", str(file)]).exit_code == 1

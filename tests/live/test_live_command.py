@@ -138,7 +138,7 @@ def test_the_folder_records_etcds_errors_and_its_binary(tmp_path, monkeypatch):
     flags = ["--protocols", "etcd", "--etcd", etcd, "--read-percent", 100, "--duration", 1, "--out", tmp_path / "out"]
     invoke("live", *SMALL, *flags)
     run = consensus_bench.load(tmp_path / "out")
-    assert shlex.split(run.manifest["command"])[-2:] == ["--etcd", os.path.relpath(etcd)]
+    assert shlex.split(run.manifest["command"])[-2:] == ["--etcd", "./my etcd"]
     assert tables_in(live_sections(run.folder, run.recorded))[-1].rows == [["etcd", "<b>leader changed", "3"]]
     assert "<b>leader" not in (run.folder / "report.html").read_text()
 

@@ -26,6 +26,7 @@ from consensus_bench.topology.matrix import (
 )
 
 MAX_SITES: Final = 20_000
+_LEFT_OUT: Final = "left out for lack of any round trip"
 
 
 class Matrices(NamedTuple):
@@ -61,8 +62,7 @@ def assemble(table: Table, file: str, zero: str, locate: Callable[[str], Locatio
     rtt_ms, false_zeros = without_false_zeros(written_ms, places, zero)
     warnings = [*table.warnings, *false_zeros]
     if unmeasured:
-        left_out = "left out for lack of any round trip"
-        warnings.append(Quoting(f"{left_out}: {unmeasured}", f"some sites are {left_out}"))
+        warnings.append(Quoting(f"{_LEFT_OUT}: {unmeasured}", f"some sites are {_LEFT_OUT}"))
 
     if table.is_unit_assumed:
         objection = not_milliseconds(rtt_ms, places)

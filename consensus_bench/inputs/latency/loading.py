@@ -145,7 +145,7 @@ def load_topology(
         name = str(name_or_path)
         topology, path = _load(name, given)
     if given.given() or name not in topology_names():
-        log_parsing(name, topology.reading, topology.warnings)
+        log_parsing(name if is_recorded(name) else Path(name).as_posix(), topology.reading, topology.warnings)
     return msgspec.structs.replace(topology, path=forward_slashes(path), zone_rtt_ms=zone_rtt_ms, table=given)
 
 
