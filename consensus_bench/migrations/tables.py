@@ -151,7 +151,7 @@ def migrate_failover(rows: DataFrame, of_surviving_sites: Callable[[], DataFrame
 
 def migrate_harms(rows: DataFrame, of_operations: Callable[[], DataFrame]) -> DataFrame:
     """Give one fault's trials up to 0.18.0 the numbers of the average user, if ``of_operations`` can compute them."""
-    if rows.reindex(columns=["average_downtime_ms"]).count().any() or not len(computed := of_operations()):
+    if rows["average_downtime_ms"].count() or not len(computed := of_operations()):
         return rows
     aligned = rows[_TRIAL_KEYS].merge(computed, how="left").set_axis(rows.index)
     return rows.assign(**{name: aligned[name].astype(float) for name in computed.columns.drop(_TRIAL_KEYS)})

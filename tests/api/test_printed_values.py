@@ -53,10 +53,10 @@ def test_json_frames_and_limits_agree_with_the_table(name, tmp_path):
         assert len(sample.query(period)) == len(every.query(period))
 
     timeline = timeline_of(result.run, "crash-leader")
-    drawn = timeline.bins["ops"].sum() * (timeline.edges[1] - timeline.edges[0])
+    drawn = timeline.bins["all_ops"].sum() * (timeline.edges[1] - timeline.edges[0])
     assert drawn == pytest.approx(every["since_fault_s"].between(*timeline.edges[[0, -1]]).sum(), rel=0.02)
 
-    printed_ms = scores.filter(like="downtime").max()
+    printed_ms = scores.filter(regex="^(fault_site_)?downtime_(p50|max)").max()
     limits = [Limit("", "downtime_ms", printed_ms + step) for step in (-1, 1)]
     assert [each.verdict for each in verdicts(result.folder, limits, [MEASUREMENTS])] == ["exceeded", "passed"]
 

@@ -1,5 +1,7 @@
 """Builds the trials of a fault from known values, and reads the rows of their topic."""
 
+from math import inf
+
 import pandas as pd
 
 from consensus_bench.folder.typed_manifest import Manifest
@@ -11,12 +13,20 @@ from consensus_bench.report.topics.downtime_scores import fault_scores, values_o
 from consensus_bench.report.topics.fault_trials import FaultTrials
 from consensus_bench.simulation.faults.parsing import parse_fault
 
+OBSERVED_MS = 17_000.0
 _USUAL = {"unavailable_ms": 1.0, "end_state": "recovered", "before_ms": 100.0, "after_ms": 100.0, "retried": 0}
 
 
 def crashes(protocol, downtimes_ms, **columns):
     """A trial for each downtime. Its one site, "a", equals the row of all sites."""
     rows = pd.DataFrame(_USUAL | {"protocol": protocol, "downtime_ms": downtimes_ms, "crashed": False} | columns)
+    harm = {
+        "average_downtime_ms": rows["downtime_ms"].clip(upper=OBSERVED_MS),
+        "latency_rise_ms": (rows["after_ms"] - rows["before_ms"]).clip(lower=0),
+        "down_at_end_share": (rows["downtime_ms"].eq(inf) | rows["end_state"].eq("backlogged")).astype(float),
+        "observed_ms": OBSERVED_MS,
+    }
+    rows = rows.assign(**{name: values for name, values in harm.items() if name not in columns})
     return pd.concat([rows.assign(seed=rows.index, site=site) for site in ("a", "ALL")])
 
 

@@ -199,3 +199,11 @@ def test_a_third_protocol_never_changes_the_verdict_between_two(cells):
         assert among_all.duels[pair].kind == alone.duels[pair].kind
         if {*pair} <= {*among_all.winners}:
             assert alone.kind in ("tie", "uncertain")
+
+
+@pytest.mark.parametrize(
+    ("third", "kind"),
+    [((116, near(240, 0.9)), "uncertain"), ((130, near(240, 0.9)), "trade-off"), ((116, near(400, 0.9)), "trade-off")],
+)
+def test_there_is_no_trade_off_if_one_protocol_is_behind_in_nothing(third, kind):
+    assert ranked(raft=(166, 270), epaxos=(115, 304), third=third).kind == kind

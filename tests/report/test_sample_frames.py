@@ -73,7 +73,7 @@ def test_failover_and_its_study_have_the_columns_of_a_comparison(run, tmp_path):
     assert trials.dtypes.astype(str).to_dict() == run.downtimes().dtypes.astype(str).to_dict()
     for column, key in (("downtime_ms", "downtime_p50_ms"), ("fault_site_ms", "fault_site_downtime_p50_ms")):
         assert nearest_rank(trials, column, 0.5) == {"raft": result.scores[key].item()}
-    assert result.to_dict()["winners"][0]["values"]["median"] == nearest_rank(trials, "downtime_ms", 0.5)
+    assert result.to_dict()["winners"][0]["values"]["median"] == nearest_rank(trials, "average_downtime_ms", 0.5)
     phases = ["detect_ms", "election_start_ms", "last_leader_ms", "elect_ms", "election_rounds"]
     assert trials[phases].to_numpy().tolist() == result.failover.query("site == 'ALL'")[phases].to_numpy().tolist()
     assert {*trials["fault_name"]} == {"crash-leader"}

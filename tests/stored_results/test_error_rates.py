@@ -34,7 +34,8 @@ def test_an_outlier_wins_falsely_and_hides_a_difference(difference, found):
 
 @pytest.mark.parametrize(("second_ms", "trials"), [(1000, 60), (2000, 10)])
 def test_an_experiment_stops_like_the_command(second_ms, trials):
-    stopped = calibration.as_failover({"first": [1000] * 200, "second": [second_ms] * 200})
+    first, second = ([{"average_downtime_ms": ms, "other_sites_ms": ms}] * 200 for ms in (1000, second_ms))
+    stopped = calibration.as_failover({"first": first, "second": second})
     assert [*map(len, stopped.values())] == [trials] * 2
 
 

@@ -256,7 +256,12 @@ def _unranked(rows: Sequence[Row]) -> Iterator[str]:
 def _quoted(topic: Topic) -> Iterator[str]:
     named = [row for row, _ in _changed(topic)]
     rows = (each for row in topic.rows for each in (row, *row.details) if isinstance(each, Row) and each.is_quoted)
-    return (_sentence(_quote([*_ranked([row]), _Quantity(row, 0)][0])) for row in rows if row not in named)
+    return (_sentence(_quote(_main_quantity(row))) for row in rows if row not in named)
+
+
+def _main_quantity(row: Row) -> _Quantity:
+    """Return the first ranked measure or, without any, the first one. Of a change, it is the later value."""
+    return [*_ranked([row]), _Quantity(row, len(row.measures) - 1 if row.between == " → " else 0)][0]
 
 
 def exceptions(topic: Topic) -> Iterator[tuple[Row, Verdict]]:

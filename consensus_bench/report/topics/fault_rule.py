@@ -38,7 +38,7 @@ def deciding_rows(trials: Frame, manifest: Manifest, statistics: Sequence[str]) 
     if not len(trials):
         return []
     own = by_protocol(trials, manifest)
-    rows = [row for row in (_downtime_row(trials, manifest, statistics), _rise_row(trials, manifest)) if row.cells]
+    rows = [row for row in (_downtime_row(trials, manifest, statistics), rise_row(trials, manifest)) if row.cells]
     for name in own:
         rivals = [rival for rival in manifest.protocols if _may_be_flattered(own[name], own.get(rival))]
         rivals = [rival for rival in rivals if rival != name]
@@ -65,7 +65,8 @@ def _downtime_row(trials: Frame, manifest: Manifest, statistics: Sequence[str]) 
     return replace(row, measures=measures, cells=cells)
 
 
-def _rise_row(trials: Frame, manifest: Manifest) -> Row:
+def rise_row(trials: Frame, manifest: Manifest) -> Row:
+    """Give the mean rise in latency."""
     own = by_protocol(trials.dropna(subset=_RISE.key), manifest)
     cells = {name: (mean_of_trials(by_seed(rows, _RISE.key)),) for name, rows in own.items()}
     return Row(condition=MAIN, label="latency rises by", measures=(_RISE,), cells=cells)

@@ -9,6 +9,7 @@ from consensus_bench.experiments.comparison.crash_trials import plan_crashes
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
 from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.measure.lateness import Lateness
 from consensus_bench.measure.metrics.outage import Outage
 from consensus_bench.measure.outcome import FaultImpact, Outcome
 from consensus_bench.scenario.resolve import prepare
@@ -26,7 +27,8 @@ def counts(row, downtime_ms, stalls=lambda _run: True, **settings):
         held_ms = 1500 if stalls(run) else 0
         outages = dict.fromkeys(run.sites, replace(UNHARMED, downtime_ms=ms, held_ms=held_ms, longest_wait_ms=held_ms))
         elect_ms = None if run.protocol == "epaxos" else ms
-        return Outcome([], None, impact=FaultImpact(0, 1000, elect_ms, outages, {}, 1, 0, 0, fault_sites=run.sites[:1]))
+        impact = FaultImpact(0, 1000, elect_ms, outages, {}, 1, 0, 0, fault_sites=run.sites[:1])
+        return Outcome([], None, impact=replace(impact, lateness=dict.fromkeys(run.sites, Lateness(ms, 0, None, 0))))
 
     finished = plan_crashes(prepare(make_scenario(settings)), Lab(Store(simulator=modelled)))()
     assert len({run.key for run, _ in finished}) == len(finished)

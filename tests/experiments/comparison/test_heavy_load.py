@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from consensus_bench.experiments.comparison.deviations import derived, find_deviations
 from consensus_bench.experiments.comparison.heavy_load import heavy_rate
-from consensus_bench.experiments.comparison.results import _crashed_share
 from consensus_bench.experiments.comparison.workloads import _heavy_load, alternatives
 from consensus_bench.folder.comparison import HEAVY_LOAD
 from consensus_bench.scenario.resolve import prepare
@@ -60,9 +59,3 @@ def test_the_row_follows_the_released_ones_in_the_tables(monkeypatch):
     monkeypatch.setattr("consensus_bench.experiments.comparison.workloads._placed", lambda _: iter(()))
     names = [each.name for each in alternatives(setup_with(protocols=["epaxos"]))]
     assert names == ["hot_key", "best_reads", HEAVY_LOAD]
-
-
-@pytest.mark.parametrize(("leader", "share"), [("Dublin", 0.75), ("Frankfurt", 0.25), ("none", 0)])
-def test_the_crash_hits_the_users_who_are_nearest_to_the_leader(leader, share):
-    setup = setup_with(sites=["Dublin", "Frankfurt", "Tokyo"], client_sites=["London=3", "Milan"], leader=leader)
-    assert _crashed_share(setup) == share

@@ -2,71 +2,29 @@
 
 import json
 from math import inf
-from types import SimpleNamespace
 
 import pytest
-from model_system import FOUR_SITES, ROUND, probe
+from model_system import FOUR_SITES, probe
 from msgspec.structs import astuple, replace
 from operation_tables import GET, MS, every, joined, operations
+from written_trials import GIVEN, columns, measured, site
 
 from consensus_bench.experiments.failover.key_stalls import key_stalls_ms, needs_more_stalls
 from consensus_bench.experiments.failover.run import failover
-from consensus_bench.experiments.failover.tables import failover_tables, rows_of_trial
+from consensus_bench.experiments.failover.tables import failover_tables
 from consensus_bench.experiments.failover.trial import fault_delay_ms, trials
-from consensus_bench.folder.failover import FAILOVER, OF_WRITES
+from consensus_bench.folder.failover import OF_WRITES
 from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_tables
 from consensus_bench.lab.lab import Lab, Store
 from consensus_bench.measure.ending import Ending, is_cut_short
 from consensus_bench.measure.execution import ANSWERED
-from consensus_bench.measure.impact import cost
 from consensus_bench.measure.metrics.downtime import downtime_ms, downtime_of
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.failover import prepare_failover
-from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Diagnosis, Injected
-from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
+from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
 from consensus_bench.simulation.groups.fault_writes import FIRST_KEY
 from consensus_bench.verification import Check
-
-GIVEN = ROUND | {"duration": 11, "at": 3, "workload": {"rate": 30}}
-
-
-def site(number, *outages, after_ms=100):
-    """Responses come every 100 ms, except during the ``outages``. One that ends at None lasts."""
-    resumed = [0, *(end for _, end in outages)]
-    parts = [every(100, start, begin) for start, (begin, _) in zip(resumed, outages, strict=False)]
-    parts += [operations([begin], [end]) for begin, end in outages]
-    table = joined(*parts, every(after_ms, 11_000 if resumed[-1] is None else resumed[-1], 11_000))
-    table.site[:] = table.client[:] = number
-    return table
-
-
-def measured(
-    *sites,
-    fault="crash:leader@3",
-    log=((3000, 11_000, "A"),),
-    suspicions=(),
-    elections=((0, 0),),
-    group_elections=(),
-    **changes,
-):
-    """Return a trial and its impact. All times are in ms."""
-    [trial] = trials(prepare_failover(GIVEN | {"faults": [fault]} | changes))
-    exact = parse_fault(fault)
-    trial = replace(trial, settings=replace(trial.settings, faults=(exact,)))
-    events = {"suspicions": suspicions, "elections": elections, "group_elections": group_elections}
-    world = SimpleNamespace(**{name: [(ms * MS, *rest) for ms, *rest in each] for name, each in events.items()})
-    world.settings = trial.settings
-    world.fault_log = [
-        Injected(start * MS, end * MS, exact.kind, at, TOOK_EFFECT, fault_line(exact)) for start, end, at in log
-    ]
-    world.diagnosis = Diagnosis("no majority")
-    return trial, cost(world, joined(*sites), trial.sites)
-
-
-def columns(trial, impact, *names):
-    """The cells of ``failover.csv`` for the sites A, B, C and all."""
-    return [[row[FAILOVER.index(name)] for row in rows_of_trial(trial, impact)] for name in names]
 
 
 def failed_over():
@@ -248,7 +206,7 @@ def test_a_fault_is_spread_over_a_timeout_or_half_of_the_time_that_is_left(chang
 def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_ms, odd_ms, count):
     """Two of the first ten trials are longer, which sets the upper end of their confidence interval."""
     setup = prepare_failover(GIVEN | {"seeds": 10, "precision": 10})
-    usual, odd = (measured(site(0), site(1, (3000, 3000 + ms)), site(2))[1] for ms in (usual_ms, odd_ms))
+    usual, odd = (measured(*(site(at, (3000, 3000 + ms)) for at in range(3)))[1] for ms in (usual_ms, odd_ms))
     checks = {3: [Check(ANSWERED, "not decided", 1, "late")], 15: [Check("agreement", "violated", 1, "twice")]}
 
     def simulate(trial, _stop):

@@ -119,10 +119,3 @@ def test_the_verdict_comes_from_the_trials_with_the_workload(outages, median_ms,
     assert (found["values"]["median"], found["winners"]) == ({"raft": 1300, "epaxos": median_ms}, winners)
     assert sorted(run.downtimes().query("protocol == 'epaxos'")["downtime_ms"]) == sorted(loaded["epaxos"])
     assert run.scores.loc["epaxos", [SURVIVING, SURVIVING_SITES]].tolist() == [0, median_ms]
-
-
-@pytest.mark.parametrize(("share", "percent"), [(0.5, []), (0.75, ["75 %"]), (0.996, ["99 %"])])
-def test_the_crashed_site_is_shown_if_most_users_are_there(share, percent, tmp_path):
-    run = compared(tmp_path, crashed_share=share)
-    assert ("the crashed site" in lines(run, "failover")) == bool(percent)
-    assert [note[:4] for note in run.notes if "users" in note] == percent

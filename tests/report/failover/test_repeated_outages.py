@@ -88,10 +88,10 @@ def test_a_trial_does_not_end_between_two_elections_that_are_far_apart(tmp_path)
 
 
 @pytest.mark.slow
-def test_a_study_ranks_by_the_same_share(deposed, tmp_path):
+def test_a_study_ranks_by_the_same_downtime(deposed, tmp_path):
     given = {"kind": "failover", "faults": [DEAF], "duration": 30, "vary": {"size": [16]}}
     [answer] = consensus_bench.study(**CLUSTER, **given, out=tmp_path).winners
-    assert answer["values"]["down_share"] == pytest.approx(deposed.winners[0]["values"]["down_share"])
+    assert answer["values"]["median"] == pytest.approx(deposed.winners[0]["values"]["median"])
 
 
 @pytest.mark.slow

@@ -76,7 +76,7 @@ def test_each_row_counts_the_sites_of_its_label(spec, tmp_path):
 def test_a_broken_link_gets_only_measured_causes(tmp_path):
     run = FailoverResults(trial(BROKEN_LINK, tmp_path, "raft").folder)
     saved_ms = run.failover.set_index("site").loc[OREGON, "retry_wait_ms"]
-    assert details(fault_topic(run, run.faults[0]).rows[0]) == {"timeout_ms": {"raft": pytest.approx(saved_ms)}}
+    assert details(fault_topic(run, run.faults[0]).rows[1]) == {"timeout_ms": {"raft": pytest.approx(saved_ms)}}
 
     [panel] = failover_scene(StoredTrials(run.folder, None), "raft", None).panels
     assert panel.summary.startswith("No response in Oregon") and ". " not in panel.summary

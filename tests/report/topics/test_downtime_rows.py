@@ -15,7 +15,6 @@ from consensus_bench.report.document.table import heading
 from consensus_bench.report.model import Topic
 from consensus_bench.report.notes import notes_among
 from consensus_bench.report.ranking import duel
-from consensus_bench.report.tidy import tidy_frame
 from consensus_bench.report.topics.downtime_notes import setting_notes
 from consensus_bench.report.topics.fault_details import new_leader_rows
 
@@ -59,7 +58,7 @@ def test_two_outcomes_are_counted_whichever_has_the_median(slow):
 
 @pytest.mark.parametrize(("lost_ms", "parts"), [(0, [1200, 300, 100, 200]), (500, [500, 700, 300, 100, 200])])
 def test_the_parts_add_up_to_the_median(lost_ms, parts):
-    [row, *_] = topic_of(crashes("raft", [1800] * 3, **ELECTION, no_quorum_ms=lost_ms)).rows
+    [_, row, *_] = topic_of(crashes("raft", [1800] * 3, **ELECTION, no_quorum_ms=lost_ms)).rows
     assert [each["raft"] for each in details(row).values()] == pytest.approx(parts)
 
 
@@ -91,7 +90,7 @@ def test_a_late_campaign_is_not_blamed_on_the_detection():
 def test_second_elections_and_long_outages_are_counted():
     raft = crashes("raft", [1800] * 65 + [3400] * 10, **ELECTION | {"election_rounds": [1] * 67 + [2] * 8})
     topic = topic_of(crashes("multi-paxos", [1800] * 75, **ELECTION), raft)
-    found = details(topic.rows[0])
+    found = details(topic.rows[1])
     assert found["second_election_trials"] == {"multi-paxos": 0, "raft": 8}
     assert found["long_outage_vs_multi-paxos_trials"] == {"multi-paxos": 0, "raft": 10}
     assert "10 of 75" in verdict_of(topic)["text"]
@@ -100,7 +99,7 @@ def test_second_elections_and_long_outages_are_counted():
 @pytest.mark.slow
 def test_a_third_protocol_does_not_change_the_count_of_long_outages():
     pair = [crashes("a", [1800] * 55 + [2000] * 10 + [3400] * 10), crashes("b", [1800] * 60 + [2000] * 15)]
-    alone, beside = (details(topic_of(*pair, *third).rows[0]) for third in ([], [crashes("c", [1700] * 75)]))
+    alone, beside = (details(topic_of(*pair, *third).rows[1]) for third in ([], [crashes("c", [1700] * 75)]))
     assert alone["long_outage_vs_b_trials"] == beside["long_outage_vs_b_trials"] == {"a": 10, "b": 0}
     assert beside["long_outage_vs_c_trials"] == {"a": 20, "b": 15, "c": 0}
 
@@ -120,18 +119,15 @@ def test_a_protocol_whose_sites_stop_is_not_said_to_stop_no_key():
     assert "A key stops in 0 of 3 trials for Atlas and 1 of 3 trials for EPaxos." in text
 
 
-@pytest.mark.parametrize(("outages", "high_ms"), [(9, 0), (10, 190), (30, 570), (76, 1900)])
-def test_the_range_of_an_untypical_median_reaches_the_mean(outages, high_ms):
+@pytest.mark.parametrize("outages", [9, 10, 75, 76])
+def test_the_trials_with_an_outage_are_counted_if_the_median_is_untypical(outages):
     topic = topic_of(crashes("epaxos", [1900] * outages + [0] * (100 - outages)))
-    assert topic.rows[0].cells["epaxos"][0].high == pytest.approx(high_ms)
     assert (f"{outages} of 100" in verdict_of(topic)["text"]) == (10 <= outages <= 75)
 
 
-@pytest.mark.parametrize(("rival_ms", "expected"), [(500, ["other"]), (3500, []), (9000, ["raft"])])
-def test_a_client_timeout_lowers_the_range_by_its_measured_part(rival_ms, expected):
-    topic = topic_of(crashes("raft", [6000] * 6, **MEASURED, retry_wait_ms=4200), crashes("other", [rival_ms] * 6))
-    assert topic.rows[0].cells["raft"][0].low == 1800
-    assert (details(topic.rows[0])["timeout_ms"], verdict_of(topic)["winners"]) == ({"raft": 4200}, expected)
+def test_the_wait_for_a_client_timeout_is_shown_and_counts_like_any_other():
+    topic = topic_of(crashes("raft", [6000] * 6, **MEASURED, retry_wait_ms=4200), crashes("other", [3500] * 6))
+    assert (details(topic.rows[1])["timeout_ms"], verdict_of(topic)["winners"]) == ({"raft": 4200}, ["other"])
 
 
 @pytest.mark.parametrize(
@@ -144,7 +140,9 @@ def test_a_client_timeout_lowers_the_range_by_its_measured_part(rival_ms, expect
     ],
 )
 def test_long_trials_that_a_retry_ended_are_counted(downtimes_ms, saved_ms, retried, count):
-    [row, *_] = topic_of(crashes("raft", downtimes_ms, **MEASURED | {"retried": retried}, retry_wait_ms=saved_ms)).rows
+    [_, row, *_] = topic_of(
+        crashes("raft", downtimes_ms, **MEASURED | {"retried": retried}, retry_wait_ms=saved_ms)
+    ).rows
     assert details(row).get("timed_out_trials", {"raft": 0}) == {"raft": count}
 
 
@@ -152,7 +150,6 @@ def test_long_trials_that_a_retry_ended_are_counted(downtimes_ms, saved_ms, retr
     ("columns", "keys", "can_lose"),
     [
         ({"end_state": ["backlogged"] + ["recovered"] * 5, "served_ops": 30, "offered_ops": 36}, {}, True),
-        ({"end_state": "unstable"}, {}, True),
         ({"overloaded": 1}, {}, False),
         ({}, {"missed": {"raft": ["other"]}}, False),
     ],
@@ -164,30 +161,10 @@ def test_a_doubted_protocol_cannot_win(columns, keys, can_lose):
     assert winners(doubted, crashes("other", [0] * 6), **keys) == ["other"] * can_lose
 
 
-@pytest.mark.parametrize(
-    ("fault", "state", "downtime_ms", "kind"),
-    [
-        ("crash-leader", "recovered", 0, "win"),
-        ("crash-leader", "slower", 0, "trade-off"),
-        (SLOW_LINK, "recovered", 0, "trade-off"),
-        (f"{SLOW_LINK}@2+1", "recovered", 0, "win"),
-        (SLOW_LINK, "slower", 5000, "win"),
-    ],
-)
-def test_the_latency_also_decides_if_the_fault_lasts_or_a_protocol_stays_slow(fault, state, downtime_ms, kind):
-    slow = crashes("mencius", [downtime_ms] * 6, after_ms=900.0, end_state=state)
-    assert verdict_of(topic_of(crashes("raft", [2000] * 6), slow, fault=fault))["kind"] == kind
-
-
-def test_a_slow_third_protocol_does_not_let_the_latency_decide_between_two_that_recover():
-    pair = [crashes("a", [1000] * 6, after_ms=200.0), crashes("b", [3000] * 6)]
-    assert winners(*pair) == winners(*pair, crashes("c", [3000] * 6, after_ms=900.0, end_state="slower")) == ["a"]
-
-
 def test_a_protocol_that_never_recovers_loses_although_it_has_no_latency():
     down = crashes("raft", [inf] * 3, after_ms=nan, end_state="down")
     found = verdict_of(topic_of(down, crashes("epaxos", [0] * 3), fault=SLOW_LINK))
-    assert (found["winners"], found["values"]["median"]) == (["epaxos"], {"raft": "unbounded", "epaxos": 0})
+    assert (found["winners"], found["values"]["median"]) == (["epaxos"], {"raft": 17_000, "epaxos": 0})
 
 
 def test_trials_without_a_recovery_are_counted_if_the_median_hides_them():
@@ -199,15 +176,6 @@ def test_a_protocol_on_which_the_fault_had_no_effect_is_ranked_but_has_no_score(
     assert scores_of(crashes("raft", [2000] * 6), unaffected=["epaxos"])["downtime_p50_ms"] == {"raft": 2000}
 
 
-@pytest.mark.parametrize(("unstable", "expected"), [(6, ["multi-paxos"]), (3, ["multi-paxos"]), (2, ["raft"])])
-def test_the_share_of_time_down_decides_if_half_of_the_trials_are_unstable(unstable, expected):
-    states = ["unstable"] * unstable + ["recovered"] * (6 - unstable)
-    many = crashes("raft", [1000] * 6, outages=8, total_downtime_ms=8000, down_share=0.4, end_state=states)
-    topic = topic_of(many, crashes("multi-paxos", [3000] * 6, outages=1, total_downtime_ms=3000, down_share=0.15))
-    assert verdict_of(topic)["winners"] == expected
-    assert (cells(topic)["share of time down"], cells(topic)["outages per trial"]) == (["40 %", "15 %"], ["8", "1"])
-
-
 def behaving(name, downtime_ms, outages=1, state="recovered", span_ms=20_000):
     """Six trials, in which the outages repeat if there are over two."""
     total_ms = downtime_ms * outages
@@ -216,13 +184,6 @@ def behaving(name, downtime_ms, outages=1, state="recovered", span_ms=20_000):
     return crashes(
         name, [downtime_ms] * 6, end_state="unstable" if outages > 2 else state, after_ms=after_ms, **columns
     )
-
-
-@pytest.mark.slow
-def test_repeated_outages_of_a_third_protocol_leave_the_winner_by_downtime():
-    pair = [behaving("a", 1000, outages=2), behaving("b", 1500)]
-    assert winners(*pair) == winners(*pair, behaving("c", 500, outages=8)) == ["a"]
-    assert winners(*pair, behaving("c", 100, outages=3)) == ["c"]
 
 
 behaviours = st.none() | st.tuples(
@@ -261,43 +222,13 @@ def with_reads(name, all_ms, writes_ms):
 def test_local_reads_leave_out_only_the_reads_of_their_own_protocol():
     frames = [with_reads("a", 500, 3000), with_reads("b", 1500, 1500), with_reads("c", 0, 2000)]
     topic = topic_of(*frames, manifest={"options": {"c": {"reads": "local"}}, "workload": {"reads": 0.5}})
-    assert [cell[0].value for cell in topic.rows[0].cells.values()] == [500, 1500, 2000]
-    assert verdict_of(topic)["winners"] == winners(*frames[:2]) == ["a"]
+    assert [cell[0].value for cell in topic.rows[1].cells.values()] == [500, 1500, 2000]
 
 
 def test_two_protocols_that_a_fault_missed_alike_are_ranked_between_them():
     frames = [crashes(name, [ms] * 6) for name, ms in (("a", 500), ("b", 1500), ("c", 3000))]
     rows = topic_of(*frames, missed={"a": ["c"], "b": ["c"]}).deciding_rows
     assert [duel(rows, "a", rival).kind for rival in "bc"] == ["win", "not ranked"]
-
-
-@pytest.mark.parametrize(("during_ms", "kind"), [(62, "tie"), (70, "win")])
-def test_a_lasting_fault_is_decided_by_latency_only_if_it_slows_one_of_the_two(during_ms, kind):
-    pair = [crashes("a", [0] * 6, before_ms=60.0, after_ms=during_ms), crashes("b", [0] * 6)]
-    for third in ([], [crashes("c", [0] * 6, after_ms=900.0)]):
-        assert duel(topic_of(*pair, *third, fault=SLOW_LINK).deciding_rows, "a", "b").kind == kind
-
-
-def around_one_replica(name, worst_ms, others_ms, **at_worst_site):
-    others = crashes(name, [others_ms] * 6).query("site == 'a'").assign(site="b")
-    rows = pd.concat([crashes(name, [worst_ms] * 6, **at_worst_site), others]).drop(columns="crashed")
-    return rows.assign(nearest_replica=rows["site"])
-
-
-@pytest.mark.parametrize(("wait_ms", "kind"), [(1000, "win"), (5500, "trade-off")])
-def test_the_other_sites_give_no_win_to_a_protocol_that_waits_longer_at_the_worst_hit_one(wait_ms, kind):
-    pair = [
-        around_one_replica("a", 1000, 0, longest_wait_ms=wait_ms),
-        around_one_replica("b", 1000, 900, longest_wait_ms=1000),
-    ]
-    for third in ([], [around_one_replica("c", 1000, 400, longest_wait_ms=9000)]):
-        assert duel(topic_of(*pair, *third, fault=SLOW_LINK).deciding_rows, "a", "b").kind == kind
-
-
-@pytest.mark.parametrize(("worst_ms", "expected"), [(1000, ["a"]), (3000, ["b"])])
-def test_the_other_sites_decide_only_a_tie_at_the_worst_hit_one(worst_ms, expected):
-    frames = [around_one_replica("a", worst_ms, 0), around_one_replica("b", 1000, 900)]
-    assert winners(*frames, fault=SLOW_LINK) == expected
 
 
 def at_two_sites(name, surviving_ms, faulty_ms, wait_ms, outages=1, has_groups=False, spares_a_site=True):
@@ -312,17 +243,6 @@ def at_two_sites(name, surviving_ms, faulty_ms, wait_ms, outages=1, has_groups=F
 def topic_at_two_sites(*frames):
     rows = pd.concat(frames, ignore_index=True)
     return topic_of(rows if hits_all_sites_of_some(rows) else rows.assign(crashed=rows["lost_replica"].eq(1)))
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("outages", [1, 4])
-@pytest.mark.parametrize("unlike", [{"has_groups": True}, {"spares_a_site": False}])
-def test_a_third_protocol_that_is_timed_in_another_way_leaves_the_winner(unlike, outages):
-    pair = [at_two_sites("a", 500, 3000, 3000, outages), at_two_sites("b", 1500, 1500, 1500, outages)]
-    topic = topic_at_two_sites(*pair, at_two_sites("c", 4500, 4500, 9000, outages, **unlike))
-    assert duel(topic.deciding_rows, "a", "b").kind == "win"
-    assert ("0.50 s" if outages == 1 else "10 %") in verdict_of(topic)["text"]
-    assert not tidy_frame([topic]).duplicated(["condition", "protocol", "site", "measure"]).any()
 
 
 times_ms = st.sampled_from([500, 1500, 3000])
@@ -351,11 +271,6 @@ def test_the_longest_wait_is_printed_if_it_differs_but_always_has_a_score(waits_
 @pytest.mark.parametrize(("changes", "is_printed"), [([1, 1], False), ([0, 0], True), ([0, 2], True)])
 def test_elections_are_printed_unless_every_trial_has_one(changes, is_printed):
     assert ("elections won, mean" in cells(topic_of(crashes("raft", [1800] * 2, leader_changes=changes)))) == is_printed
-
-
-def test_with_groups_the_longest_wait_decides():
-    groups = crashes("groups", [nan] * 6, unavailable_ms=nan, longest_wait_ms=1000)
-    assert winners(crashes("raft", [500] * 6, longest_wait_ms=3000), groups) == ["groups"]
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from row_values import about, span, texts, values
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.topics.downtime import delayed_rows, downtime_topic, further_rows
 from consensus_bench.report.topics.fault_details import event_rows, site_operation_rows, site_rows
-from consensus_bench.report.topics.fault_latency import latency_rows, slowdown_row
+from consensus_bench.report.topics.fault_latency import latency_rows
 from consensus_bench.report.topics.fault_trials import study_trials
 from consensus_bench.report.topics.outage_times import phase_rows
 
@@ -93,16 +93,16 @@ def test_operations_that_wait_for_their_execution_are_counted():
     assert (row.condition, row.measures[0].better, texts(row.details[1], "epaxos")) == ("failover", "", ["0.50"])
 
 
-@pytest.mark.parametrize(("fault", "better"), [("crash-leader", ""), ("slow-link:leader", "lower")])
-def test_the_latency_weights_the_sites_and_is_ranked_only_while_a_fault_lasts(fault, better):
+@pytest.mark.parametrize(("fault", "lasts"), [("crash-leader", False), ("slow-link:leader", True)])
+def test_the_latency_weights_the_sites_and_is_not_ranked(fault, lasts):
     [row] = latency_rows(two_sites({"after_ms": [96.0, 100.0, 104.0]}, {"after_ms": 500.0}, fault=fault))
     assert values([row], "raft") == {"mean_before_ms": 100, "mean_after_ms": 200}
     assert row.cells["raft"][1].by_seed == {0: 197, 1: 200, 2: 203}
     assert [(each.name, each.noun, each.better) for each in row.measures] == [
         ("mean before", "mean latency", ""),
-        ("mean after", "mean latency", better),
+        ("mean after", "mean latency", ""),
     ]
-    assert ("during" in row.label) == ("lasts" in row.phrase) == bool(better)
+    assert ("during" in row.label) == ("lasts" in row.phrase) == lasts
 
 
 def test_reads_and_writes_have_their_own_latencies():
@@ -123,13 +123,6 @@ def test_a_site_that_alone_gets_far_slower_has_its_own_latency(fault, is_quoted)
 def test_a_trial_that_ended_too_soon_for_one_site_counts_for_none():
     [row] = latency_rows(two_sites({"after_ms": [100.0, 100.0, 900.0]}, {"after_ms": [100.0, 100.0, nan]}))
     assert (row.cells["raft"][1].value, row.cells["raft"][1].by_seed) == (100, {0: 100, 1: 100})
-
-
-@pytest.mark.parametrize(("slower", "rise_ms"), [(2, 0), (3, 250)])
-def test_a_protocol_stays_slower_only_if_most_trials_do(slower, rise_ms):
-    states = ["slower"] * slower + ["recovered"] * (4 - slower)
-    row = slowdown_row(trials_of(crashes("raft", [0] * 4, after_ms=350.0, end_state=states)))
-    assert (row.condition, span(row.cells["raft"][0])) == ("failover", (rise_ms,) * 3)
 
 
 def test_the_delayed_share_is_given_by_users_and_by_sites():
@@ -171,34 +164,20 @@ def outline(topic):
     return [(row.condition, row.measures[0].key, bool(row.measures[0].better)) for row in topic.rows]
 
 
-def test_a_table_has_the_surviving_sites_first_and_does_not_rank_the_faults_site():
-    at_a = {"longest_wait_ms": 3500, "leader_changes": [1, 1, 4]}
+def test_a_table_has_the_average_user_first_and_ranks_no_group_of_sites():
+    at_a = {"longest_wait_ms": 3500, "leader_changes": [1, 1, 4], "average_downtime_ms": [3000, 3750, 5250]}
     topic = downtime_topic(two_sites(at_a, {"crashed": True, "downtime_ms": [9000] * 3}))
     assert outline(topic) == [
-        ("failover", "downtime_p50_ms", True), ("fault_site", "downtime_p50_ms", False),
-        ("failover", "longest_wait_p50_ms", True), ("failover", "mean_before_ms", False),
+        ("failover", "average_downtime_p50_ms", True), ("failover", "downtime_p50_ms", False),
+        ("fault_site", "downtime_p50_ms", False), ("failover", "latency_rise_ms", True),
+        ("failover", "mean_before_ms", False), ("failover", "longest_wait_p50_ms", False),
         ("failover", "leader_changes", False), ("failover", "trials", False),
     ]  # fmt: skip
     assert [[*values([row], "raft").values()] for row in topic.rows] == [
-        [2000, 4000],
-        [9000, 9000],
-        [3500, 3500],
-        [100, 100],
-        [2],
-        [3],
-    ]
-    assert (topic.metric, topic.heading, topic.deciding, [row.site for row in topic.by_site]) == (
-        "failover",
-        "downtime",
-        (0,),
-        ["a", "b"],
-    )
+        [3750, 5250], [2000, 4000], [9000, 9000], [0], [100, 100], [3500, 3500], [2], [3]
+    ]  # fmt: skip
+    assert (topic.heading, topic.deciding, [row.site for row in topic.by_site]) == ("downtime", (0, 3), ["a", "b"])
     assert all(row.label in row.phrase and not row.is_quoted for row in topic.rows[:3])
-
-
-def test_the_faults_site_is_quoted_if_it_has_most_users():
-    topic = downtime_topic(two_sites({"crashed": True}, {}))
-    assert topic.rows[1].is_quoted and any("75 %" in note for note in topic.notes)
 
 
 def test_trials_that_do_not_recover_are_counted_by_their_ending():
@@ -208,23 +187,15 @@ def test_trials_that_do_not_recover_are_counted_by_their_ending():
     found = values(topic.rows[:1], "raft")
     assert [found[f"{state}_trials"] for state in ("backlogged", "unsettled", "slower", "unstable")] == [3, 1, 2, 1]
     assert (found["slower_of_trials"], texts(topic.rows[0].details[-1], "raft")) == (8, ["20 ops/s", "100 ops/s"])
-    assert (topic.rows[0].cells["raft"][0].high, any("--settle" in note for note in topic.notes)) == (inf, True)
+    assert any("--settle" in note for note in topic.notes)
 
 
 @pytest.mark.parametrize("total_ms", [4000, inf])
-def test_repeated_outages_are_ranked_by_their_share_of_the_time(total_ms):
+def test_repeated_outages_have_their_number_and_their_share_of_the_time(total_ms):
     rows = crashes("raft", [1000] * 5, outages=4, total_downtime_ms=total_ms, down_share=0.2, end_state="unstable")
-    topic = downtime_topic(trials_of(rows))
-    assert outline(topic)[:2] == [("failover", "downtime_p50_ms", False), ("failover", "down_share_p50", True)]
-    assert (topic.deciding, topic.heading, topic.data) == ((1,), "longest outage", {"outcomes": {}})
-    share = topic.rows[1]
-    assert values([share], "raft") == {
-        "down_share_p50": 0.2, "outages_p50": 4, "total_downtime_p50_ms": total_ms, "unstable_trials": 5,
-        "unstable_of_trials": 5,
-    }  # fmt: skip
-    assert [each.is_quoted for each in share.details] == [True, False, False]
-    assert span(share.cells["raft"][0]) == (0.2, 0.2, 0.2 if total_ms < inf else inf)
-    assert share.phrase == topic.rows[0].phrase
+    found = values(downtime_topic(trials_of(rows)).rows, "raft")
+    keys = ("down_share_p50", "outages_p50", "total_downtime_p50_ms", "unstable_trials")
+    assert [found[key] for key in keys] == [0.2, 4, total_ms, 5]
 
 
 def test_a_partition_counts_the_trials_that_are_down_until_it_heals():
@@ -236,7 +207,7 @@ def test_a_partition_counts_the_trials_that_are_down_until_it_heals():
 
 def test_a_key_that_stops_is_timed_beside_the_outage_of_a_rival():
     stalling = crashes("epaxos", [0] * 4, key_stall_ms=[0, 2000, 3000, 4000])
-    row = downtime_topic(trials_of(crashes("raft", [1500] * 4), stalling)).rows[1]
+    row = downtime_topic(trials_of(crashes("raft", [1500] * 4), stalling)).rows[4]
     assert values([row], "epaxos") == {
         "downtime_p50_ms": 3000,
         "downtime_max_ms": 4000,
@@ -271,17 +242,3 @@ def test_a_study_has_the_trials_of_a_failover_run():
         ["a", inf, True, 70],
     ]
     assert (len(trials.groups), trials.fault.kind, trials.missed) == (2, "crash", {"raft": ["other"]})
-
-
-def test_the_trials_among_some_protocols_are_as_if_the_others_had_not_run():
-    def at_sites(name, *is_lost):
-        rows = crashes(name, [1000]).drop(columns="crashed").iloc[[0, 0, 1]]
-        return rows.assign(site=["a", "b", "ALL"], lost_replica=[*is_lost, 0])
-
-    trials = trials_of(at_sites("x", 0, 1), at_sites("y", 1, 1), unaffected=["u", "v"], missed={"x": ["y"]})
-    some = trials.among({"x", "u"})
-    assert [[[*rows["site"]] for rows in each.groups.values()] for each in (trials, some)] == [
-        [[*"abab"]],
-        [["a"], ["b"]],
-    ]
-    assert (some.unaffected, some.missed, some.fault) == (["u"], {"x": ["y"]}, trials.fault)

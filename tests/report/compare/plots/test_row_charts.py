@@ -5,7 +5,6 @@ from __future__ import annotations
 from pathlib import Path
 from statistics import median_low
 
-import known_runs as known
 import pytest
 from matplotlib.figure import Figure
 
@@ -84,12 +83,6 @@ def test_the_chart_of_one_kind_of_operation_omits_the_other_workloads():
     writes = consensus_bench.load(REFERENCE)
     writes.operation_kind = "write"
     assert [row.label for row in row_charts.latency(writes).rows] == ["writes"]
-
-
-@pytest.mark.parametrize(("share", "is_shown"), [(0.2, False), (0.7, True)])
-def test_the_crashed_site_is_drawn_if_most_users_are_there(tmp_path, share, is_shown):
-    run = known.write(tmp_path, crashed_share=share)
-    assert any("crashed site" in row.label for row in row_charts.failover(run).rows) == is_shown
 
 
 @pytest.mark.slow

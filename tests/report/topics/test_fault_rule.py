@@ -1,0 +1,92 @@
+"""Every fault is judged by the average user's downtime and by the rise in latency, and by nothing else."""
+
+from math import inf, nan
+
+import pandas as pd
+import pytest
+from fault_rows import cells, crashes, scores_of, topic_of, verdict_of
+
+from consensus_bench.report.ranking import duel
+
+
+def outcome(*frames, **keys):
+    found = verdict_of(topic_of(*frames, **keys))
+    return "".join(found["winners"]) or found["kind"]
+
+
+def harmed(name, average_ms, rise_ms=0.0, trials=8, **columns):
+    return crashes(name, [0] * trials, average_downtime_ms=average_ms, latency_rise_ms=rise_ms, **columns)
+
+
+LUCKY = [0, 120] * 4
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "expected"),
+    [
+        ((3000, 0), (3100, 0), "a"), ((3000, 0), (3099, 0), "tie"),  # a lead needs 0.1 s, but not 5 %
+        ((0, 0), (0, 20), "a"), ((0, 20), (0, 29), "tie"), ((0, 20), (0, 30), "a"),
+        ((0, 80), (1000, 20), "trade-off"), ((0, 29), (1000, 20), "a"),
+        ((0, LUCKY), (1000, 20), "a"),  # an unconfirmed deficit in the rise denies nothing
+        ((1000, LUCKY), (1000, 40), "tie"), ((1000, LUCKY[:2], 2), (1000, 40, 2), "uncertain"),
+        ((0, nan), (1000, 20), "a"),
+    ],
+)  # fmt: skip
+def test_the_two_numbers_decide(ours, theirs, expected):
+    assert outcome(harmed("a", *ours), harmed("b", *theirs)) == expected
+
+
+def test_being_faster_without_the_fault_wins_nothing():
+    faster = crashes("b", [0] * 6, before_ms=66.0, after_ms=86.0)
+    assert outcome(crashes("a", [0] * 6, before_ms=104.0, after_ms=104.0), faster, fault="slow-link:leader") == "a"
+    assert outcome(crashes("a", [0] * 6, before_ms=104.0, after_ms=124.0), faster, fault="slow-link:leader") == "tie"
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "expected"),
+    [
+        ({"down_at_end_share": 0.2}, {}, "not ranked"),
+        ({"down_at_end_share": 0.01}, {}, "not ranked"),
+        ({"down_at_end_share": [0.2] + [0] * 7}, {}, "a"),
+        ({"down_at_end_share": 0.2}, {"down_at_end_share": 0.2}, "a"),
+        ({"down_at_end_share": 0.2, "observed_ms": 16_000}, {"down_at_end_share": 0.2}, "not ranked"),
+        ({"down_at_end_share": 1}, {"down_at_end_share": 1}, "not ranked"),
+    ],
+)
+def test_the_end_of_the_trial_gives_no_win(ours, theirs, expected):
+    assert outcome(harmed("a", 3000, **ours), harmed("b", 5000, 50, **theirs)) == expected
+
+
+def test_a_backlog_has_no_finite_downtime_and_makes_the_average_a_lower_bound():
+    columns = {"average_downtime_ms": 17_000, "total_downtime_ms": 400, "outages": 2, "down_share": 0.01}
+    stormed = crashes("a", [190] * 3, end_state="backlogged", served_ops=364, offered_ops=440, **columns)
+    scores = scores_of(stormed)
+    assert [scores[f"{name}_p50_ms"]["a"] for name in ("downtime", "total_downtime")] == [inf, inf]
+    assert cells(topic_of(stormed))["the average user"] == ["≥ 17 / ≥ 17"]
+
+
+def at_two_sites(name, surviving_ms, faulty_ms):
+    rows = crashes(name, [surviving_ms] * 6, average_downtime_ms=(2 * surviving_ms + faulty_ms) / 3)
+    return pd.concat([rows, crashes(name, [faulty_ms] * 6, crashed=True).query("site == 'a'").assign(site="b")])
+
+
+@pytest.mark.parametrize(
+    ("raft_ms", "winner", "is_quoted"), [((430, 310), "raft", True), ((1800, 3100), "epaxos", False)]
+)
+def test_the_headline_quotes_both_groups_of_sites_if_they_point_different_ways(raft_ms, winner, is_quoted):
+    found = verdict_of(topic_of(at_two_sites("raft", *raft_ms), at_two_sites("epaxos", 0, 2800)))
+    assert (found["winners"], "2.8 s" in found["text"], "zero" in found["text"]) == ([winner], is_quoted, is_quoted)
+
+
+def test_trials_without_the_average_user_are_judged_at_each_group_of_sites():
+    frames = [at_two_sites("raft", 430, 310), at_two_sites("epaxos", 0, 2800)]
+    topic = topic_of(*(rows.drop(columns="average_downtime_ms") for rows in frames))
+    assert (duel(topic.deciding_rows, "raft", "epaxos").kind, "the average user" in cells(topic)) == (
+        "trade-off",
+        False,
+    )
+
+
+def test_trials_without_the_average_user_still_have_the_rise_in_their_settled_latency():
+    frames = crashes("a", [0] * 6), crashes("b", [0] * 6, before_ms=66.0, after_ms=86.0)
+    assert outcome(*(rows.drop(columns="average_downtime_ms") for rows in frames), fault="slow-link:leader") == "a"
