@@ -61,10 +61,11 @@ def test_coordinated_omission_concerns_only_its_row(tmp_path, fault, rate, silen
 
 
 def test_a_run_is_too_short_by_its_own_duration(tmp_path):
-    """A late crash lengthens the run. At 100 ops/s, 2,000 operations fit into it, but not into the usual 15 s."""
+    """At 100 ops/s, 2,000 operations fit into the longer run, but not into the usual 15 s."""
     row = {"mean_ms": math.inf, "p50_ms": math.inf, "stuck_share": 0.9, "count": 2000, "throughput_ops": 100.0}
     row |= {"silence_ms": 0, "unanswered": 0}
-    study = made_up(tmp_path, [{"fault": "none"}, {"fault": "crash:follower@12"}], [row, row])
+    points = [{"fault": "none", "duration": 16}, {"fault": "crash:follower@12", "duration": 20}]
+    study = made_up(tmp_path, points, [row, row])
     assert [each.too_short for each in study.combinations.values()] == [[], ["multi-paxos"]]
 
 
