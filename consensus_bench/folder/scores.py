@@ -115,13 +115,16 @@ _SITE_GROUPS: Final = ("fault_site", "remaining_sites", "stopped_key")
 
 
 def _of_trials() -> Iterator[tuple[str, Metric]]:
-    """A time in ``failover.csv`` has its quantiles over the trials, and any other number its mean or median."""
+    """A time in ``failover.csv`` has its quantiles over the trials, and any other number with a label its mean."""
     for name, column in TRIAL_COLUMNS.items():
-        if column.metric or column.label:
-            metric = (column.metric or COST)._replace(empty_is_unbounded=False)
-            stem = name.removesuffix("_ms")
-            yield from ((f"{stem}_{statistic}", metric) for statistic in ("p50_ms", *TAILS) if stem != name)
-            yield name, metric
+        if name.endswith("_ms") and (column.metric or column.label):
+            yield from dict.fromkeys(_quantiles(name.removesuffix("_ms")), TIME).items()
+        elif column.label:
+            yield name, column.metric or COST
+
+
+def _quantiles(stem: str) -> list[str]:
+    return [f"{stem}_{statistic}" for statistic in ("p50_ms", *TAILS)]
 
 
 FAULT: Final = {
@@ -133,6 +136,8 @@ FAULT: Final = {
     },
     **dict.fromkeys(("outages_p50", "down_share_p50", "delayed_share", "delayed_ops_share", "stalled_trials"), COST),
     **metrics_in(TOLERANCE),
+    "latency_rise_ms": TIME,
+    "leader_changes": FAILURES,
     "trials": MERIT,
 }
 """The names that the rows on a fault can give. The settings and the outcome decide which of them a run has."""
@@ -144,21 +149,22 @@ OF_SWEEPS: Final = {
     **OF_WORKLOADS,
     **dict.fromkeys((*MAXIMA, "max_throughput_thrifty_ops", "max_throughput_forwarded_ops"), RATE),
     **dict.fromkeys(("failover_crashed_site_wait_ms", "failover_own_workload_ms"), TIME),
-    **{name: metric for name, metric in FAULT.items() if "downtime_p" in name or name == "latency_rise_ms"},
-    **dict.fromkeys(("longest_wait_p50_ms", "longest_wait_p95_ms"), TIME),
+    **{f"{time}_{name}_ms": TIME for time, name in product(("downtime", "longest_wait"), ("p50", "p95"))},
+    **{name: FAULT[name] for name in ("average_downtime_p50_ms", "latency_rise_ms")},
 }
 """The scores that a comparison has only with its default sweeps, besides the columns of its scorecard."""
 
-OF_STUDY: Final = {
-    "compare": metrics_in(LATENCY | OVER_ALL_RUNS | FURTHER_LATENCY),
+WITHOUT_SWEEPS: Final = {
+    "compare": metrics_in(LATENCY | OVER_ALL_RUNS),
     "throughput": metrics_in(SEARCH),
     "failover": FAULT,
     "elections": metrics_in(ELECTION),
 }
-"""By the command that a study repeats, the unit and direction of each score."""
-OF_COMMAND: Final = OF_STUDY | {
-    "compare": metrics_in(LATENCY | OVER_ALL_RUNS) | BY_PROTOCOL.metrics | OF_SWEEPS | {"peak_ops": RATE},
-    "throughput": OF_STUDY["throughput"] | _NEAR_MAXIMUM,
+"""By command, the unit and direction of each score that it shares with its studies."""
+OF_STUDY: Final = WITHOUT_SWEEPS | {"compare": WITHOUT_SWEEPS["compare"] | metrics_in(FURTHER_LATENCY)}
+OF_COMMAND: Final = WITHOUT_SWEEPS | {
+    "compare": WITHOUT_SWEEPS["compare"] | BY_PROTOCOL.metrics | OF_SWEEPS | {"peak_ops": RATE},
+    "throughput": WITHOUT_SWEEPS["throughput"] | _NEAR_MAXIMUM,
 }
 _METRICS: Final = {name: each for table in (*OF_STUDY.values(), metrics_in(COLUMNS)) for name, each in table.items()}
 

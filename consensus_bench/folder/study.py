@@ -22,12 +22,13 @@ from consensus_bench.folder.manifest_file import Violation, read_manifest
 from consensus_bench.folder.other_releases import how_to_continue, other_release
 from consensus_bench.folder.pooled_runs import POOLED_COLUMNS, StoredRun, pooled_rows
 from consensus_bench.folder.stored_runs import read_run
+from consensus_bench.folder.study_columns import cell_types
 from consensus_bench.folder.throughput import MEASUREMENTS as THROUGHPUT
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.folder.unplanned_study import former_points
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.measure.limits import Measurements, metrics_of
-from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, variants
+from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed
 from consensus_bench.migrations.studies import former_columns
 from consensus_bench.migrations.tables import migrate_latencies, migrate_study_results
 from consensus_bench.scenario.study_grid import format_point
@@ -75,26 +76,6 @@ RESULTS: Final = "results"
 PLAN_FILE: Final = f"{RESULTS}/.plan.msgpack"
 POOLED_FILE: Final = "pooled.parquet"
 SHARD_TABLE: Final = re.compile(r"\d+-of-\d+\.parquet")
-_TEXT_COLUMNS: Final = (
-    "protocol", "site", "metric", "fault", "bottleneck", "bottleneck_resource", "bottleneck_site", "cause",
-    "injected_faults", "end_state", "successor", "unserved_sites", "unserved_cause", "busiest_site",
-    "busiest_resource",
-)  # fmt: skip
-_INTEGER_COLUMNS: Final = (
-    "seed",
-    "count",
-    *variants(["count"]),
-    "staleness_count",
-    "unanswered",
-    "given_up",
-    "failed",
-    "retried",
-    "duplicates",
-    "elections",
-    "without_leader",
-    "tolerated_failures",
-    "below_lower_bound",
-)
 
 
 class RunPlan(msgspec.Struct, frozen=True):
@@ -124,11 +105,7 @@ def schema_of(plan: RunPlan) -> Any:
 
     types = {int: pa.int64(), float: pa.float64(), str: pa.string(), bool: pa.bool_()}
     kinds = {key: type(value) for key, value in plan.points[0][0].items()}
-    kinds |= {
-        name: str if name in _TEXT_COLUMNS else int if name in _INTEGER_COLUMNS else float
-        for name in plan.columns
-        if name not in kinds
-    }
+    kinds |= {name: cell for name, cell in cell_types(plan.columns).items() if name not in kinds}
     return pa.schema([(name, types[kind]) for name, kind in kinds.items()])
 
 

@@ -3,14 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final
+from typing import Final, NamedTuple
 
 from consensus_bench.folder.elections import TIMES
 from consensus_bench.folder.failover import TRIAL_COLUMNS
 from consensus_bench.folder.latency_tables import SUMMARY_COLUMNS
 from consensus_bench.folder.throughput import CAPACITY_COLUMNS
-from consensus_bench.measure.metrics.definition import COST, MERIT, TIME, Column
+from consensus_bench.measure.metrics.definition import COST, MERIT, TIME, Column, columns_of
 from consensus_bench.measure.metrics.populations import POPULATION_COLUMNS
+
+
+class OnLinks(NamedTuple):
+    """A site's cells in a failover study, if the fault impairs the links of one replica."""
+
+    nearest_replica: str | None = None
+    on_faulty_links: int | None = None
+
 
 _TEXT: Final = Column(cell=str)
 _COUNT: Final = Column(cell=int)
@@ -36,6 +44,7 @@ COLUMNS: Final = {
     **dict.fromkeys(("tolerated_failures", "elections", "without_leader"), _COUNT),
     **CAPACITY_COLUMNS,
     **TRIAL_COLUMNS,
+    **columns_of(OnLinks),
     **LATENCY_COLUMNS,
 }
 """Those of all kinds. Any other is a number."""

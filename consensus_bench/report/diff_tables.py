@@ -24,7 +24,6 @@ from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.folder.saved_settings import setups_in
 from consensus_bench.folder.study import read_pooled, read_results
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.measure.limits import metrics_of
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, split_kind, variants
 from consensus_bench.measure.metrics.definition import RATE, TIME_UNTIL, Metric, metrics_in, samples_needed
 from consensus_bench.measure.metrics.weighted import WEIGHTED_COLUMNS, mean_by_share
@@ -39,7 +38,7 @@ from consensus_bench.simulation.clients import START_WITHIN_NS
 OF_KIND: Final[dict[str, dict[str, Metric]]] = {
     "compare": metrics_in(SUMMARY_COLUMNS),
     "throughput": {**throughput.MEASUREMENTS.metrics},
-    "failover": {**metrics_of((failover.MEASUREMENTS, failover.OF_WRITES))},
+    "failover": metrics_in(failover.TRIAL_COLUMNS) | {**failover.OF_WRITES.metrics},
     "elections": {"elect_ms": TIME_UNTIL, **elections.MEASUREMENTS.metrics},
 }
 """The metrics in the table of each kind of run, or of a study of that kind."""
@@ -96,6 +95,8 @@ def read_compared(folder: Path) -> Compared:
     elif "fault" in frame:
         kind = "failover"
         keys = list(dict.fromkeys([*keys, "fault"]))
+        averages = [name for name in failover.AVERAGES if name in frame]
+        frame = frame.assign(**{name: frame[name].where(frame["site"].eq("ALL")) for name in averages})
     metrics = {name: metric for name, metric in OF_KIND[kind].items() if name in frame}
     frame = frame.fillna({name: math.inf for name, metric in metrics.items() if metric.empty_is_unbounded})
     worst = {name: "max" if metric.better == "lower" else "min" for name, metric in metrics.items()}

@@ -29,6 +29,8 @@ CASES = {
     "groups fail over": ("failover", TRIALS | {"protocols": ["raft+groups"], "groups": 3}),
     "throughput": ("throughput", SHARED | {"runs": 2, "sites": ["us-east-1:3"], "profile": SLOW_MACHINES}),
 }
+ENDLESS = 1e12
+"""The limit on an infinite score. A stored gap is then only a lower bound."""
 WITHOUT_SWEEPS = {"compare": {"no_sweeps": True}, "throughput": {"load_rates": []}}
 
 
@@ -51,9 +53,10 @@ def assert_limits_see_the_scores(kind, result):
     for name in result.scores.columns.drop("unanswered", errors="ignore"):
         for protocol, value in scores[name].dropna().items():
             margin = 1e-3 * (1 + abs(value)) * (1 if metrics[name].better == "higher" else -1)
-            limits.append(Limit(protocol, name, 1e12 if math.isinf(value) else value + margin))
+            limits.append(Limit(protocol, name, ENDLESS if math.isinf(value) else value + margin))
     found = verdicts(result.folder, limits, tables, result.manifest)
-    assert [str(each) for each in found if each.verdict != "exceeded"] == []
+    undecided = (each for each in found if each.verdict != "exceeded")
+    assert [str(each) for each in undecided if (each.verdict, each.limit) != ("inconclusive", ENDLESS)] == []
 
 
 @pytest.mark.slow

@@ -37,6 +37,8 @@ class Column(NamedTuple):
     """With one, the column is summarized in the report, ``results.csv`` and ``scores``, also of a study."""
     is_event: bool = False
     """Whether the report reads an empty cell as "never"."""
+    is_average: bool = False
+    """Whether the row ``ALL`` has the average user, and not the worst site. Limits then take only its scores."""
     section: str = ""
     """The part of a study's report that has its table, such as "Resource use"."""
     digits: int = 1

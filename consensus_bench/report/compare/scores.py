@@ -15,7 +15,6 @@ from consensus_bench.report.memo import remembering
 from consensus_bench.report.model import Row
 from consensus_bench.report.topics.downtime_scores import single_measures, values_of
 from consensus_bench.report.topics.latency_scores import Scores, if_supported, latency_scores, outage_scores
-from consensus_bench.report.topics.outage_times import MAIN
 
 
 @remembering()
@@ -44,7 +43,7 @@ def crash_scores(run: ComparisonFolder) -> dict[str, Row]:
     """Return the rows on the leader crash under the names that ``failover`` gives them."""
     topic = failover_topic(run)
     found = single_measures(topic.rows if topic else ())
-    return {name: row for name, row in found.items() if name in OF_SWEEPS and row.condition == MAIN}
+    return {name: row for name, row in found.items() if name in OF_SWEEPS}
 
 
 def _crash_columns(run: ComparisonFolder) -> Scores:
