@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import tomllib
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -21,6 +22,7 @@ from consensus_bench.files.input_records import INDEX, relative_name
 from consensus_bench.files.output import check_output, remove, writing
 from consensus_bench.files.shell import quoted
 from consensus_bench.files.signatures import MANIFEST
+from consensus_bench.files.toml import load_toml
 from consensus_bench.folder.changed_inputs import check_same_data
 from consensus_bench.folder.files import STUDY_FILES, derived_files
 from consensus_bench.folder.integrity import check_manifest, listing
@@ -56,6 +58,8 @@ from consensus_bench.lab.provenance import versions
 from consensus_bench.measure.execution import NO_ERROR
 from consensus_bench.measure.metrics.intervals import MAX_RUNS, more_seeds
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT
+from consensus_bench.migrations.nested import dotted
+from consensus_bench.scenario.fields import table_at
 from consensus_bench.scenario.foreign_code import has_foreign_code
 from consensus_bench.scenario.ignored import for_manifest
 from consensus_bench.scenario.profile_tables import resolved
@@ -336,10 +340,18 @@ def _has_users_scenario(folder: Path, study: Study) -> bool:
             stated = identity_of(study.given.values)
             file_profile, study_profile = (resolved(data.get("profile", DEFAULT_PROFILE)) for data in (written, stated))
             may_differ = {"name", "defaults", "profile", *study.given.for_limits}
-            if file_profile == study_profile and set(different(written, stated)) <= may_differ:
+            is_same = file_profile == study_profile and set(different(written, stated)) <= may_differ
+            if is_same and not _has_other_defaults(folder / SCENARIO_FILE, study):
                 return True
         raise
     return False
+
+
+def _has_other_defaults(file: Path, study: Study) -> bool:
+    """Whether the scenario ``file`` gives an option another default than ``study`` has. It may omit any."""
+    own = dict(dotted(table_at(tomllib.loads(study.saved_text()), "defaults")))
+    stated = dotted(table_at(load_toml(file, "a scenario in TOML"), "defaults"))
+    return any(own.get(key, value) != value for key, value in stated)
 
 
 def _manifest(study: Study, started: float, result: RunOutcome) -> dict[str, Any]:

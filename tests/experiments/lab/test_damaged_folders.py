@@ -142,6 +142,11 @@ def damaged_copies(original, scratch, seed, count=None):
             yield file
 
 
+def is_for_editing(kind, file):
+    """A command keeps these scenarios as it finds them: a case's always, and a study's if it is still that study."""
+    return file.match("scenarios/*.toml") or (kind in ("study", "shard") and file.name == "scenario.toml")
+
+
 def check_repeats(project, scratch, kind, ending, seed, count=None):
     expected = result_in(project(kind, "finished") / "out")
     for file in damaged_copies(project(kind, ending), scratch, seed, count):
@@ -152,7 +157,8 @@ def check_repeats(project, scratch, kind, ending, seed, count=None):
             assert file.name in str(error)
             assert kind == "study" or {each: each.read_bytes() for each in tables} == tables, file
         else:
-            assert result_in(Path("out")) == expected, file
+            kept = {file.relative_to("out").as_posix(): b""} if is_for_editing(kind, file) else {}
+            assert result_in(Path("out")) | kept == expected | kept, file
 
 
 def test_a_repeated_command_checks_a_file(project, tmp_path):
@@ -170,6 +176,15 @@ def test_a_repeated_command_checks_some_files(project, tmp_path, kind, ending):
 @pytest.mark.parametrize(("kind", "ending"), FOLDERS)
 def test_a_repeated_command_checks_every_file(project, tmp_path, kind, ending):
     check_repeats(project, tmp_path, kind, ending, seed=3)
+
+
+@pytest.mark.slow
+def test_a_study_names_its_scenario_if_that_has_another_default(project, tmp_path):
+    with chdir(shutil.copytree(project("study", "finished"), tmp_path / "copy")):
+        file = Path("out/scenario.toml")
+        file.write_text(file.read_text().replace("max_backoff_ms = 0.0", "max_backoff_ms = 1.0"))
+        with pytest.raises(ConfigError, match=file.name):
+            run("study")
 
 
 def reported():

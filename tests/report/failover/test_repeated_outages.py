@@ -6,6 +6,7 @@ import shutil
 import numpy as np
 import pandas as pd
 import pytest
+from edited_folders import editable_copy
 
 import consensus_bench
 from consensus_bench.report.common.outcomes.impact import whole_trials
@@ -106,7 +107,7 @@ def test_groups_that_keep_going_down_pass_no_limit_on_their_longest_wait(tmp_pat
 def test_diff_leaves_out_what_an_older_folder_measured_otherwise(fault, short, tmp_path):
     given = {"protocols": ["raft"], "runs": 1, "jobs": 1, "faults": [fault]}
     new = consensus_bench.failover(**given, out=tmp_path / "new").folder
-    old = shutil.copytree(new, tmp_path / "old")
+    old = editable_copy(new, tmp_path / "old")
     manifest = json.loads((old / "manifest.json").read_bytes())
     manifest["definitions"] = {"leader_changes": "without re-elections", "short_outages": "by gaps"}
     (old / "manifest.json").write_text(json.dumps(manifest), encoding="utf-8")
