@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.comparison import HEAVY_LOAD
 from consensus_bench.measure.metrics.weighted import mean_by_share
-from consensus_bench.report.compare.circumstances import circumstances, without_timeouts
+from consensus_bench.report.compare.circumstances import circumstances, without_retries
 from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
 from consensus_bench.report.compare.rough_tails import with_rough_tails
 from consensus_bench.report.compare.runs import latency_runs
@@ -62,7 +62,7 @@ def printed_latency(run: ComparisonFolder) -> Topic:
     differing = [row for row in others if row.condition != AVAILABILITY and verdict([row]).winners != found.winners]
 
     medians = [median_row(latency_runs(run))] if len(topic.deciding) > 1 else []
-    rows = [replace(own, details=(*own.details, *medians, *without_timeouts(run), *_parts(run, own, found)))]
+    rows = [replace(own, details=(*own.details, *medians, *without_retries(run), *_parts(run, own, found)))]
     for row in others:
         if row in differing:
             rows.append(replace(row, details=causes.conflicts(row)))

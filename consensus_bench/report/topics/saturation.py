@@ -25,7 +25,8 @@ _MOST_SHORTFALL: Final = 1.1
 def full_resources(manifest: Manifest, usage: Frame) -> dict[str, list[str]]:
     """Return the protocols that fill each resource. ``usage`` has rows by protocol, seed and site.
 
-    Chance may give a short run fewer operations than its rate, so their work is scaled up to that rate.
+    Chance may give a short run fewer operations than its rate, so their work is scaled up to that rate. No resource
+    counts for more than the ``utilisation``, which in a study leaves out the replicas that no commit waits for.
     """
     rows = usage.reindex(columns=usage.columns.union(["count", "busiest_resource", "utilisation", *RESOURCE_NAMES]))
     scenario = manifest.scenario
@@ -34,7 +35,9 @@ def full_resources(manifest: Manifest, usage: Frame) -> dict[str, list[str]]:
 
     found: dict[str, list[str]] = {}
     for resource in RESOURCE_NAMES:
-        rows["used"] = offered.where(rows["busiest_resource"].eq(resource), rows[resource])
+        rows["used"] = offered.where(
+            rows["busiest_resource"].eq(resource), rows[resource].clip(upper=rows["utilisation"])
+        )
         by_site = rows.groupby(["protocol", "site"], sort=False)["used"].mean()
         if protocols := [*dict.fromkeys(name for name, _ in by_site.index[by_site >= FULL_UTILISATION])]:
             found[resource] = protocols

@@ -80,10 +80,15 @@ def test_a_lag_grows_beyond_each_threshold(per_step, behind, grows):
     assert lags(samples)[1] == Lag(round(behind(20)), grows)
 
 
-@pytest.mark.parametrize(("restart", "grows"), [(12, True), (13, False)])
-def test_a_lag_needs_eight_samples_since_the_restart(restart, grows):
-    samples = [Progress(n * 100 * MS, [100 * n, 90 * n], [0, 0], [0, int(n >= restart)]) for n in range(20)]
-    assert lags(samples)[1] == Lag(190, grows)
+@pytest.mark.parametrize(("restart", "grows"), [(6, True), (7, False), (8, True)])
+def test_a_lag_needs_eight_samples_without_a_restart(restart, grows):
+    samples = [Progress(n * 100 * MS, [100 * n, 90 * n], [0, 0], [0, int(n >= restart)]) for n in range(14)]
+    assert lags(samples)[1] == Lag(130, grows)
+
+
+def test_a_lag_that_a_restart_ends_does_not_count():
+    samples = [Progress(n * 100 * MS, [100 * n, 90 * n], [0, 0], [0, 0]) for n in range(14)]
+    assert lags([*samples, Progress(1400 * MS, [1400, 1400], [0, 0], [0, 1])])[1] == Lag(0, False)
 
 
 def samples(completed_ms, waiting_ms=(), *, earlier=None, rising=False, steady=True):

@@ -57,7 +57,45 @@ def test_only_a_lag_that_keeps_growing_counts(executed: Callable[[int], int | No
 
 
 def test_commands_that_wait_for_the_disk_count_as_lag() -> None:
-    assert lag_of(lambda n: 100 * n, lambda n: n * STEP_NS // 10) == Lag(240, True)
+    """The disk needs 1.1 steps for 100 commands, so after 24 steps it has written 2,182 of the 2,400."""
+    assert lag_of(lambda n: 100 * n, lambda n: n * STEP_NS // 10) == Lag(218, True)
+
+
+@pytest.mark.parametrize(
+    ("behind", "grows"),
+    [
+        (lambda life, age: 200 * life + 30 * age, True),
+        (lambda life, age: 200 * life - 30 * age + 90, True),
+        (lambda life, age: 200 * life * (age == 0), False),
+        (lambda life, age: 300 * (life > 0), False),
+        (lambda life, age: life + 900 * (life == 4), False),
+    ],
+    ids=["slower", "too little time to catch up", "replays its log", "far", "just restarted"],
+)
+@pytest.mark.parametrize("down", [0, 3])
+def test_a_replica_that_keeps_crashing_falls_behind_if_its_lowest_lag_rises(behind, grows, down) -> None:
+    """It is down in one of four samples, and so at the start or at the end."""
+    samples = []
+    for n in range(20):
+        life, phase = divmod(n, 4)
+        executed = None if phase == down else 1000 + 100 * n - behind(life, phase - (down == 0))
+        samples.append(Progress(n * STEP_NS, [1000 + 100 * n, executed], [0, 0], [0, life]))
+    assert [lag.grows for lag in lags(samples)] == [False, grows]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", ["crash:Far@2+1,every=3", "crash:Far@13+1"])
+def test_crashes_do_not_hide_a_slow_replica(tmp_path: Path, fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Far executes 50 commands per second, and 80 arrive. It is outside the quorum, so no operation queues."""
+    skip_reports(monkeypatch)
+    slow = ("--set", "profile.sites.Far.execute_us=20000", "--size", "16", "--rate", "80", "--duration", "16")
+    out, terminal = run(tmp_path, "compare", 20, *slow, "--fault", fault)
+    [costs] = read_csv(out / "costs.csv")
+    [behind] = (row for row in read_csv(out / "resources.csv") if row["falls_behind"] == "1")
+    assert behind["site"] == "Far"
+    assert 0.8 * int(costs["commits"]) < int(behind["lag_commands"]) <= 80 * 16
+    assert "Far falls behind" in terminal
+    assert "saturates" not in terminal
 
 
 def run(folder: Path, command: str, far_ms: int, *flags: str) -> tuple[Path, str]:
