@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from consensus_bench.api.scenarios import Source
     from consensus_bench.live.scenario import LiveSetup
 
-_SIMULATION_ONLY: Final = (*SWEEPS, "nemesis", "precision")
+_SIMULATION_ONLY: Final = (*SWEEPS, "nemesis", "precision", "most_seeds")
 _HELP: Final = {
     "protocols": "Run these protocols. Each is etcd, a protocol name or FILE.py:CLASS, optionally preceded by "
     "LABEL=.  [default: multi-paxos,raft,epaxos]",

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import product
-from typing import NamedTuple, Self
+from typing import Final, NamedTuple, Self
 
 from msgspec.structs import replace
 
 from consensus_bench.lab.lab import Lab
-from consensus_bench.measure.outcome import Finished
+from consensus_bench.measure.metrics.queue_trend import SETTLED_LATENCIES
+from consensus_bench.measure.outcome import Finished, passed
 from consensus_bench.measure.run import Purpose, Run
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import IGNORE_KEYS, conflict_levels, load_levels, plan, plan_run
 from consensus_bench.scenario.scenario import AUTO_CONFLICTS
+
+_LONGEST_REPEAT_S: Final = 15.0
+"""As long as a default run is measured."""
 
 
 class Variant(NamedTuple):
@@ -42,17 +47,47 @@ def finished_of(variants: Iterable[Variant]) -> Finished:
 
 
 def plan_variants(lab: Lab, variants: Sequence[Variant]) -> Callable[[], list[Variant]]:
-    """Ask for the runs of ``variants``. Return a function that waits for them, and fills in ``finished``."""
+    """Ask for the runs of ``variants``. Return a function that waits for them, and fills in ``finished``.
+
+    Short runs suit only a steady state. A variant whose backlog grows in them is repeated with longer ones.
+    """
     wait = lab.plan_runs(runs_of(variants))
 
     def finished() -> list[Variant]:
-        outcomes = {run.key: outcome for run, outcome in wait()}
-        return [
-            each._replace(finished=[(run, outcomes[run.key]) for run in each.runs if run.key in outcomes])
-            for each in variants
-        ]
+        first = wait()
+        final = [_long_enough(each) for each in _with_outcomes(variants, first)]
+        done = {run.key for run in runs_of(variants)}
+        repeats = [run for run in runs_of(final) if run.key not in done]
+        return _with_outcomes(final, [*first, *(lab.outcomes(repeats) if repeats else ())])
 
     return finished
+
+
+def _with_outcomes(variants: Iterable[Variant], finished: Finished) -> list[Variant]:
+    outcomes = {run.key: outcome for run, outcome in finished}
+    return [
+        each._replace(finished=[(run, outcomes[run.key]) for run in each.runs if run.key in outcomes])
+        for each in variants
+    ]
+
+
+def _long_enough(variant: Variant) -> Variant:
+    """Lengthen the runs if most have a growing backlog, which may yet level off. A load level is then saturated."""
+    measured = [numbers for run, numbers in passed(variant.finished) if run.purpose != "load"]
+    means_ms = [numbers.execute.mean_ms or 0.0 for numbers in measured]
+    growing = sum(numbers.backlog.grows for numbers in measured)
+    if 2 * growing <= len(variant.runs) or math.inf in means_ms or variant.setup.replay:
+        return variant
+
+    needed_s = min(math.ceil(SETTLED_LATENCIES * max(means_ms) / 1000), _LONGEST_REPEAT_S)
+    return variant._replace(runs=[_measured_for(run, needed_s) for run in variant.runs])
+
+
+def _measured_for(run: Run, seconds: float) -> Run:
+    settings = run.settings
+    duration_s = max(settings.duration_s, round(settings.warmup_s + seconds, 6))
+    weight = run.weight * duration_s / settings.duration_s
+    return replace(run, settings=replace(settings, duration_s=duration_s), weight=weight)
 
 
 def load_sweep(setup: Setup) -> list[Variant]:

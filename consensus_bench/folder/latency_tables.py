@@ -322,11 +322,14 @@ def rows_of_run(run: Run, operations: Operations) -> list[tuple[Any, ...]]:
 
 
 def mean_over_sites_ms(rows: Iterable[Row], shares: Mapping[str, float]) -> float:
-    """The weighted mean of one run's response time over the client sites. NaN if a busy site has no samples."""
-    site, metric, mean = (SUMMARY.index(name) for name in ("site", "metric", "mean_ms"))
-    means = {row[site]: row[mean] for row in rows if row[metric] == "execute" and row[site] != ALL}
-    weights = [shares.get(name, 1.0) for name in means]
-    return mean_of_sites([*means.values()], weights, if_missing="omit if minor")
+    """The weighted mean of one run's response time over the client sites. NaN if a busy site was not served."""
+    site, metric, mean, weighted = (SUMMARY.index(name) for name in ("site", "metric", "mean_ms", "sites_mean_ms"))
+    by_site = {row[site]: row for row in rows if row[metric] == "execute"}
+    together = by_site.pop(ALL, None)
+    if together is not None and together[weighted] is not None:  # a replayed trace has none
+        return float(together[weighted])
+    weights = [shares.get(name, 1.0) for name in by_site]
+    return mean_of_sites([row[mean] for row in by_site.values()], weights, if_missing="omit if minor")
 
 
 # The other tables.

@@ -94,9 +94,8 @@ def single_run_scenario(setup: Setup, label: str, seed: int) -> Scenario:
     scenario = setup.scenario
     entry = scenario.protocols[[entry.label for entry in setup.entries].index(label)]
     options = {name: table for name, table in scenario.options.items() if name in (label, "*")}
-    return msgspec.structs.replace(
-        scenario, protocols=(entry,), seeds=(seed,), options=options, conflict_levels=(), precision=0.0, given=None
-    )
+    one_seed = msgspec.structs.replace(scenario, seeds=(seed,), precision=0.0, most_seeds=0)
+    return msgspec.structs.replace(one_seed, protocols=(entry,), options=options, conflict_levels=(), given=None)
 
 
 def replay(setup: Setup, run: Run, command: Callable[[Scenario], str] = command_line) -> str:

@@ -38,6 +38,10 @@ class Window(msgspec.Struct, frozen=True):
     """Whether stalls account for the run's high latencies, which are then not censored. None if not yet determined."""
     rising: bool = False
     """Whether the backlog of the whole run grows. It is determined together with ``stalled``."""
+    is_open_loop: bool = False
+    """Whether operations arrive at a rate, which may exceed the capacity."""
+    shortfall: float = 0.0
+    """The share of that rate which the whole run fails to carry. It is determined together with ``stalled``."""
 
     @property
     def seconds(self) -> float:
@@ -53,7 +57,7 @@ def window_of(settings: Settings) -> Window:
     """The measurement window of a run."""
     start_ns = round(settings.warmup_s * 1e9)
     end_ns = round(settings.duration_s * 1e9)
-    return Window(start_ns, end_ns, replayed=settings.workload.keys == "trace")
+    return Window(start_ns, end_ns, replayed=settings.workload.keys == "trace", is_open_loop=settings.workload.rate > 0)
 
 
 class _Column:

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from consensus_bench.measure.metrics.backlog import TOLERANCE, backlog
+from consensus_bench.measure.metrics.backlog import backlog
 from consensus_bench.measure.metrics.latency import NS_PER_S
+from consensus_bench.measure.metrics.queue_trend import TOLERANCE
 from consensus_bench.measure.operations import Operations, Window
 
 if TYPE_CHECKING:

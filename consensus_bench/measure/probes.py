@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from consensus_bench.contract import Options
 from consensus_bench.contract.options import accepted_options, accepts_option, option_value
 from consensus_bench.contract.registry import find_protocol, make_options
-from consensus_bench.measure.metrics.backlog import TRANSIENT
+from consensus_bench.measure.metrics.queue_trend import TRANSIENT
 from consensus_bench.measure.outcome import Numbers
 from consensus_bench.simulation.groups.fault_writes import has_several_groups
 from consensus_bench.simulation.world_state import Settings

@@ -146,7 +146,8 @@ def replay_command(scenario: Scenario, entry: str, run: Run) -> str:
     """Return the command that repeats only ``run``. ``entry`` is the run's protocol, as written in
     ``scenario.protocols``."""
     options = {name: table for name, table in scenario.options.items() if name in (run.protocol, "*")}
-    changes: dict[str, Any] = {"load_rates": (), "conflict_levels": (), "precision": 0.0, "given": None}
+    changes: dict[str, Any] = {"load_rates": (), "conflict_levels": (), "given": None}
+    changes |= {"precision": 0.0, "most_seeds": 0}
     if run.purpose != "main":  # a sweep level is repeated as an ordinary run with that level's workload
         settings = run.settings
         changes |= {"workload": settings.workload, "duration": settings.duration_s, "warmup": settings.warmup_s}

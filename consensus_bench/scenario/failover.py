@@ -17,6 +17,7 @@ from consensus_bench.scenario import shared_settings as shared
 from consensus_bench.scenario.conditions import ONE_CONTACT
 from consensus_bench.scenario.fields import Condition, Setting
 from consensus_bench.scenario.scenario import FAULT_TYPES, Scenario, make_scenario_of
+from consensus_bench.scenario.trial_length import last_end_s
 from consensus_bench.simulation.faults import AnyFault, Fault
 from consensus_bench.simulation.faults.kinds import Crash, InstantaneousFault
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults
@@ -93,6 +94,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "sweep_seeds",
         "min_distance_km",
         "least_samples",
+        "most_seeds",
         "no_sweeps",
     )
 
@@ -192,8 +194,9 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
             return duration  # ``validate`` rejects them
         faults = [_with_default_timing(self, fault) for fault in self.faults]
         starts_s = [fault.time_ns("at") / NS_PER_S for fault in faults]
-        ends_s = [(fault.time_ns("at") + fault.time_ns("duration")) / NS_PER_S for fault in faults]
-        last_s = max([_USUAL_END_S, *(at for at in (*starts_s, *ends_s) if at <= _LATEST_S)])
+        first_ends_s = [(fault.time_ns("at") + fault.time_ns("duration")) / NS_PER_S for fault in faults]
+        times_s = (*starts_s, *first_ends_s, *map(last_end_s, faults))
+        last_s = max([_USUAL_END_S, *(at for at in times_s if at <= _LATEST_S)])
         return duration + math.ceil(last_s - _USUAL_END_S)
 
     def trace_duration(self) -> float:

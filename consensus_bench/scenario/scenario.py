@@ -32,7 +32,7 @@ from consensus_bench.scenario.option_defaults import recorded_options
 from consensus_bench.scenario.profile_tables import parse_profile, resolved
 from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY
 from consensus_bench.scenario.site_timeouts import flattened
-from consensus_bench.scenario.trial_length import ends_after_retry_s, extra_s, first_election_s
+from consensus_bench.scenario.trial_length import ends_after_faults_s, ends_after_retry_s, extra_s, first_election_s
 from consensus_bench.simulation.faults import AnyFault, Nemesis
 from consensus_bench.simulation.faults.nemesis import parse_nemesis, with_nemesis_kinds
 from consensus_bench.simulation.faults.parsing import fault_line, parse_faults
@@ -59,6 +59,7 @@ LOAD: Final = frozenset(("rate", "clients", "think_ms"))
 MAX_SEED: Final = 2**31 - 1
 MAX_NAME: Final = 100
 MAX_DURATION_S: Final = 86_400
+_MOST_SEEDS: Final = 30
 _SEARCH_OPERATIONS: Final = 2_000
 """Without a ``rate``, shares divide only the loads of searches and sweeps, whose runs have at least about this size."""
 
@@ -147,8 +148,12 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         "Add runs until the confidence interval of each mean latency is within PERCENT of the mean. With 0, no runs "
         "are added.", "PERCENT", "Runs", accepts="float | str", parse=flag_values.percent,
         fixed="does not affect a run")] = 0.0
+    most_seeds: Annotated[int, Setting(
+        "Add runs, up to COUNT, while random elections leave open which protocol responds in time most often.", "COUNT",
+        "Runs", name="most_runs", least=0, most=1000, is_derived=True, fixed="a study adds no runs for elections",
+        default_text=f"{_MOST_SEEDS} with --fault, unless --runs or --seed is given")] = 0
     duration: Annotated[float, Setting(
-        "Set the simulated time of each run, including the warm-up. With faults, the default grows with their start "
+        "Set the simulated time of each run, including the warm-up. With faults, the default grows with their times "
         "and with the timeouts. Without faults, it grows until the run has enough samples.", "SECONDS", "Runs",
         common=True, above=0, most=MAX_DURATION_S, always_saved=True, is_derived=True)] = 16.0
     warmup: Annotated[float, Setting(
@@ -248,6 +253,13 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         return expand_shorthands(super().stored(given, format_key), format_key)
 
     @classmethod
+    def with_implied(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:
+        """A comparison with faults may add seeds, unless they are given."""
+        if cls.command != Scenario.command or not data.get("faults") or data.keys() & {"seeds", "seed"}:
+            return data
+        return {"most_seeds": _MOST_SEEDS, **data}
+
+    @classmethod
     def from_values(cls, values: dict[str, Any]) -> Self:
         values = in_current_format(values)
         defaults = values.pop("defaults", {})
@@ -263,7 +275,7 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
         if "duration" not in values:
             scenario = replace(scenario, duration=scenario.default_duration_s(scenario.duration))
-            scenario = replace(scenario, duration=scenario.past_retries_s(scenario.duration))
+            scenario = replace(scenario, duration=scenario.past_faults_s(scenario.duration))
             if scenario.workload.keys == "trace" and 0 <= scenario.warmup < MAX_DURATION_S:
                 scenario.workload.validate()
                 scenario = replace(scenario, duration=scenario.trace_duration())
@@ -356,11 +368,12 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         usual_ms = type(self)().client_timeout_ms
         return default_s + math.ceil(extra_s(self.protocols, self.options, self.client_timeout_ms, usual_ms))
 
-    def past_retries_s(self, default_s: float) -> float:
-        """Extend the default ``duration`` of a comparison, so that it shows how clients fare after they retry."""
+    def past_faults_s(self, default_s: float) -> float:
+        """Extend the default ``duration`` of a comparison beyond each fault's end, and beyond the clients' retries."""
         if self.command != Scenario.command:
             return default_s
-        return max([default_s, *ends_after_retry_s(self.faults, self.client_timeout_ms, default_s)])
+        duration_s = max([default_s, *ends_after_faults_s(self.faults, MAX_DURATION_S)])
+        return max([duration_s, *ends_after_retry_s(self.faults, self.client_timeout_ms, duration_s)])
 
     def default_warmup_s(self, default_s: float) -> float:
         """The ``warmup`` unless one is given. It covers a first election, unless it would hide a fault or most of the

@@ -99,7 +99,7 @@ class StudyOptions(Config, frozen=True, kw_only=True):
 
     command: ClassVar[str] = "study"
     unused: ClassVar[tuple[str, ...]] = tuple(
-        key for key, each in Scenario.declared().items() if each.group == "Sweeps"
+        key for key, each in Scenario.declared().items() if each.group == "Sweeps" or key == "most_seeds"
     )
 
     data: dict[str, Any]

@@ -59,7 +59,7 @@ class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True
         "precision": "not supported by throughput; set the number of searches with --runs",
         "conflict_levels": "use `consensus-bench study --kind throughput --vary conflict=...`",
     }
-    unused: ClassVar[tuple[str, ...]] = ("clients", "conflict_duration", "min_distance_km")
+    unused: ClassVar[tuple[str, ...]] = ("clients", "conflict_duration", "min_distance_km", "most_seeds")
 
     name: str = KIND
     seeds: tuple[int, ...] = (1,)

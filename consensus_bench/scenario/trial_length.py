@@ -1,4 +1,4 @@
-"""How much longer a run with faults must be than the default, given its timeouts and when the faults begin."""
+"""How much longer a run with faults must be than the default, given its timeouts and the faults' times."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ _ELECTIONS: Final = 8
 """The delay of the fault, its detection, and repeated split votes."""
 _RETRIES: Final = 4
 """A client may try each replica of a failed minority."""
-_AFTER_RETRY_S: Final = 5
+_AFTERMATH_S: Final = 5
+"""A comparison continues this long after the first retry that a fault causes, and after a fault's end."""
 
 
 def extra_s(
@@ -41,7 +42,25 @@ def ends_after_retry_s(faults: Iterable[Fault], client_ms: float, duration_s: fl
             start_s = (fault.time_ns("at") + fault.time_ns("after")) / 1e9
             lasts_ms = fault.time_ns("duration") / 1e6 or math.inf
             if start_s < duration_s and lasts_ms >= client_ms and not isinstance(fault, InstantaneousFault):
-                yield float(math.ceil(start_s + client_ms / 1000) + _AFTER_RETRY_S)
+                yield float(math.ceil(start_s + client_ms / 1000) + _AFTERMATH_S)
+
+
+def ends_after_faults_s(faults: Iterable[Fault], longest_s: float) -> Iterator[float]:
+    """Yield the earliest end of a run for each fault that ends, unless that is beyond ``longest_s``."""
+    for fault in faults:
+        with suppress(ConfigError):  # validation reports it
+            end_s = last_end_s(fault) + _AFTERMATH_S
+            if end_s <= longest_s:
+                yield float(math.ceil(end_s))
+
+
+def last_end_s(fault: Fault) -> float:
+    """Return when the last repetition of ``fault`` ends, or infinity. One that waits for an event may end later."""
+    is_endless = not fault.times if fault.every else not (fault.duration or isinstance(fault, InstantaneousFault))
+    if is_endless:
+        return math.inf
+    repeats_ns = fault.time_ns("every") * (fault.times - 1)
+    return (repeats_ns + sum(fault.time_ns(name) for name in ("at", "after", "duration"))) / 1e9
 
 
 def lasts(fault: Fault, duration_s: float) -> bool:

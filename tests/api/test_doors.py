@@ -94,6 +94,7 @@ SAMPLES = {  # by a setting's name: its value, and the settings that it needs
     "set": (["raft.batch_size=8", "profile.receive_us=4"], {}),
     "election_timeout": ([500, 1000], {}),
     "heartbeat": (50, {}),
+    "most_runs": (12, {}),
     "least_samples": (20, {"client_sites": ["Virginia=10000", "Dublin"]}),
 }
 DELIBERATE = {  # by way in and command: the settings that may differ, and why

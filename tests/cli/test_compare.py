@@ -76,7 +76,7 @@ def test_every_flag_reaches_the_scenario() -> None:
         "--sweep-runs 2 --set raft.pre_vote=true --set x.rules=sosp13 --set workload.think_ms=3 --jobs 4 "
         "--out somewhere --fault crash:leader@3+1 --nemesis safe --table-unit us --process mine.py:probe "
         "--limit p99_ms=9 --route leader --witnesses a --learners c --preferred-leaders b "
-        "--min-distance 500 --least-samples 5"
+        "--min-distance 500 --least-samples 5 --most-runs 12"
     )
     found = scenario_of(*args.split())
     workload = {
@@ -99,7 +99,7 @@ def test_every_flag_reaches_the_scenario() -> None:
             "faults": ["crash:leader@3+1"], "nemesis": {"kinds": []}, "table": {"unit": "us"},
             "processes": ["mine.py:probe"], "limits": ["p99_ms=9"],
             "witnesses": ["a"], "learners": ["c"], "preferred_leaders": ["b"], "min_distance_km": 500,
-            "least_samples": 5, "options": {"raft": {"pre_vote": "true"}, "x": {"rules": "sosp13"}},
+            "least_samples": 5, "most_seeds": 12, "options": {"raft": {"pre_vote": "true"}, "x": {"rules": "sosp13"}},
         }
     )  # fmt: skip
     unchanged = [name for name in Scenario.__struct_fields__ if getattr(found, name) == getattr(Scenario(), name)]

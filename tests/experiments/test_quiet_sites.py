@@ -134,10 +134,10 @@ def test_least_samples_differ_only_if_the_loads_do(tmp_path, limits, differs):
     ) == differs
 
 
-def summary(shares, *quiet_runs):
+def summary(shares, *quiet_runs, end_ms=3000):
     """Site A takes 100 ms and B 200 ms. C has the given operations in each run."""
-    busy = joined(every(20, 0, 3000, 100, site=0), every(100, 0, 3000, 200, site=1))
-    runs = [(seed, window(0, 3000), joined(busy, *quiet)) for seed, quiet in enumerate(quiet_runs)]
+    busy = joined(every(20, 0, end_ms, 100, site=0), every(100, 0, end_ms, 200, site=1))
+    runs = [(seed, window(0, end_ms), joined(busy, *quiet)) for seed, quiet in enumerate(quiet_runs)]
     return [*summary_rows("raft", runs, "ABC", open_loop=True, shares=shares)]
 
 
@@ -145,9 +145,13 @@ def response_times(rows):
     return pd.DataFrame(rows, columns=SUMMARY).query("metric == 'execute'")
 
 
-@pytest.mark.parametrize(("shares", "expected"), [((76, 19, 5), 120), ((72, 18, 10), math.nan)])
-def test_a_mean_omits_only_a_site_with_few_users(shares, expected):
-    rows = summary(shares, [])
+@pytest.mark.parametrize(
+    ("shares", "end_ms", "expected"),
+    [((76, 19, 5), 2000, 120), ((72, 18, 10), 2000, math.nan), ((72, 18, 10), 3000, 120)],
+)
+def test_a_mean_omits_only_a_site_with_few_users_or_none(shares, end_ms, expected):
+    """With a tenth of the load, C would send 13 operations in 2 s, and 20 in 3 s. Chance cannot withhold 15."""
+    rows = summary(shares, [], end_ms=end_ms)
     weights = dict(zip("ABC", shares, strict=True))
     run = response_times(rows).query("seed == 0")
     means = [

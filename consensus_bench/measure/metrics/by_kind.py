@@ -93,7 +93,7 @@ def samples_by_kind(
     if len(kinds) > 1:
         found |= {kind: _uncensored_if_rare(found[kind]) for kind in kinds}
     # A long pause between two operations of a rare kind is not an outage.
-    return {kind: sample._replace(steady=found[""].steady) for kind, sample in found.items()}
+    return {kind: sample._replace(steady=found[""].steady, held_up=found[""].held_up) for kind, sample in found.items()}
 
 
 def _uncensored_if_rare(sample: LatencySamples) -> LatencySamples:

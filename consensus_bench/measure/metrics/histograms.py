@@ -67,6 +67,8 @@ class LatencyHistograms(msgspec.Struct, frozen=True, array_like=True):
     rising: bool
     steady: bool
     half: LatencyHistograms | None
+    overloaded: bool = False
+    held_up: bool = False
 
     @staticmethod
     def of(sample: LatencySamples, width: float = WIDTH) -> LatencyHistograms:
@@ -79,6 +81,8 @@ class LatencyHistograms(msgspec.Struct, frozen=True, array_like=True):
             rising=sample.rising,
             steady=sample.steady,
             half=LatencyHistograms.of(sample.half, _COARSE_WIDTH) if sample.half else None,
+            overloaded=sample.overloaded,
+            held_up=sample.held_up,
         )
 
     def samples(self) -> LatencySamples:
@@ -98,6 +102,8 @@ class LatencyHistograms(msgspec.Struct, frozen=True, array_like=True):
             half=self.half.samples() if self.half else None,
             repeats=repeats,
             latency_repeats=latency_repeats,
+            overloaded=self.overloaded,
+            held_up=self.held_up,
         )
 
 

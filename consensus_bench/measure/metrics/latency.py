@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
 
+from consensus_bench.measure.metrics.queue_trend import QueueTrend
 from consensus_bench.measure.metrics.stalls import only_stalled
 from consensus_bench.measure.operations import Operations, Window
 
@@ -47,6 +48,12 @@ MAX_STUCK_CONTRIBUTION: Final = 0.05
 HANDFUL: Final = 10
 """So few waiting operations are no queue in a light run. They may each wait for a client timeout."""
 _LIGHT_RUN: Final = 100
+_OWN_SHORTFALL: Final = 0.5
+"""A site or a kind of operation shares in an overload if it falls short by this fraction of what the run does."""
+_OWN_GROWTH: Final = 0.25
+"""In an overload, a percentile counts as growing if it rises by this fraction of what the mean does."""
+_BELOW_P99: Final = (1, 2, 3)
+"""The positions of the percentiles that an overload of some sites or keys can leave bounded."""
 _SIGNIFICANT: Final = 2
 """A backlog's growth is significant beyond this many standard deviations."""
 
@@ -97,6 +104,10 @@ class LatencySamples(NamedTuple):
     """For samples from a histogram, the number of operations for which each of ``elapsed_ns`` stands."""
     latency_repeats: Integers | None = None
     """The same for ``latency_ns``."""
+    overloaded: bool = False
+    """Whether any run failed to carry the rate of these operations. Their latency may hardly show it yet."""
+    held_up: bool = False
+    """Whether a client waited throughout the window for an earlier operation, and so may have sent no other."""
 
     @property
     def size(self) -> int:
@@ -106,19 +117,25 @@ class LatencySamples(NamedTuple):
     def uncensored(self) -> LatencySamples:
         """Return the final latencies of the completed operations, as if none had been censored."""
         final_ns = self.latency_ns
-        return self._replace(
-            elapsed_ns=final_ns, completed=final_ns >= 0, repeats=self.latency_repeats, rising=False, half=None
-        )
+        final = self._replace(elapsed_ns=final_ns, completed=final_ns >= 0, repeats=self.latency_repeats)
+        return final._replace(rising=False, overloaded=False, half=None)
 
 
 def with_stalls(window: Window, operations: Operations) -> Window:
-    """Determine ``stalled``. Do so before selecting a site, whose operations may wait for another site's stall."""
+    """Determine whether a run stalls, or piles up operations. Every table takes that from here.
+
+    Do so before selecting a site, whose operations may wait for another site's stall.
+    """
     if window.stalled is not None:
         return window
     issued = operations[operations.due_ns < window.end_ns]
     looks_stalled = only_stalled(issued, window.end_ns, window.start_ns) or _only_retries_wait(operations, window)
-    stalled = looks_stalled and not _grows_before_slowest(operations, window)
-    return msgspec.structs.replace(window, stalled=stalled, rising=not stalled and _backlog_grows(operations, window))
+    if looks_stalled and not _grows_before_slowest(operations, window):
+        return msgspec.structs.replace(window, stalled=True, rising=False)
+
+    shortfall = QueueTrend(operations, window).shortfall if window.is_open_loop and not window.replayed else 0.0
+    rising = _backlog_grows(operations, window)
+    return msgspec.structs.replace(window, stalled=False, rising=rising, shortfall=shortfall)
 
 
 def _only_retries_wait(operations: Operations, window: Window) -> bool:
@@ -138,12 +155,16 @@ def _only_retries_wait(operations: Operations, window: Window) -> bool:
 
 def latency_samples(operations: Operations, window: Window, metric: Metric) -> LatencySamples:
     """Return the latency samples of the operations that arrived within ``window``, which ends when the load does."""
-    if window.replayed or with_stalls(window, operations).stalled:
-        drained_ns = int(operations.answered_ns.max(initial=window.end_ns)) + 1
-        return _censored_samples(operations, Window(window.start_ns, drained_ns), metric, None)
+    held_up = bool(((operations.due_ns < window.start_ns) & (operations.ending_ns >= window.end_ns)).any())
+    run = window if window.replayed else with_stalls(window, operations)
+    if run.replayed or run.stalled:
+        drained = Window(window.start_ns, int(operations.answered_ns.max(initial=window.end_ns)) + 1)
+        return _censored_samples(operations, drained, metric, None)._replace(held_up=held_up)
+
     middle = Window(window.start_ns, (window.start_ns + window.end_ns) // 2)
     half = _censored_samples(operations, middle, metric, None)
-    return _censored_samples(operations, window, metric, half)
+    overloaded = run.shortfall > 0 and QueueTrend(operations, window).excess > _OWN_SHORTFALL * run.shortfall
+    return _censored_samples(operations, window, metric, half)._replace(overloaded=overloaded, held_up=held_up)
 
 
 def _censored_samples(
@@ -184,8 +205,8 @@ def _backlog_grows(operations: Operations, window: Window) -> bool:
     One site has few operations, so if the whole run's backlog grows, only its growth over the three quarters together
     has to be significant.
 
-    Leave this test and that of backlog.py as they are. On 1,230 runs with a known capacity, none of eight other rules
-    did better, and one test for both did worse: a false alarm hardly moves a search, but withholds a right latency.
+    Unlike a ``QueueTrend``, this needs no steady rate, but misses a backlog that is small beside the operations in
+    flight.
     """
     import numpy as np
 
@@ -265,6 +286,8 @@ def pooled(samples: Sequence[LatencySamples]) -> LatencySamples:
         half=pooled(halves) if halves else None,
         repeats=_joined([sample.repeats for sample in samples]),
         latency_repeats=_joined([sample.latency_repeats for sample in samples]),
+        overloaded=any(sample.overloaded for sample in samples),
+        held_up=any(sample.held_up for sample in samples),
     )
 
 
@@ -306,10 +329,12 @@ def summarise(sample: LatencySamples) -> Latencies:
     if sample.half is not None and len(sample.half.elapsed_ns):
         before, _ = _summary_ms(sample.half, rising=sample.rising)
         long_ms = max(MAX_WINDOW_FRACTION * sample.interval_ns / NS_PER_MS, STUCK * values[1])
+        least_rise_ms = _OWN_GROWTH * (values[0] - before[0]) if sample.overloaded else math.inf
         for index, (value, earlier) in enumerate(zip(values, before, strict=True)):
             grows = not value <= GROWTH * earlier < math.inf
             slow = value > long_ms and (stuck_share > 0 or (sample.steady and grows))
-            if slow or (sample.rising and grows):
+            is_overloaded = sample.overloaded and (index not in _BELOW_P99 or not value - earlier < least_rise_ms)
+            if slow or is_overloaded or (sample.rising and grows):
                 values[index] = math.inf
         values[1:] = np.maximum.accumulate(values[1:]).tolist()  # all higher percentiles are unbounded too
     return Latencies(final.size, *values, stuck_share)  # type: ignore[call-arg]  # one value per field

@@ -149,6 +149,7 @@ def mean_by_share(
     """Return the ``mean_of_sites`` of ``measure`` for all groups at once, omitting what is missing if it ``is_minor``.
 
     A row for all sites has no weight, but makes the mean unbounded if it is. One site may have too few samples to tell.
+    If more is missing, that row's weighted column stands, which only knows a mean if those sites were down.
     """
     import pandas as pd
 
@@ -171,25 +172,33 @@ def mean_by_share(
         "missing": shares * measured.isna(),
         "counted": shares * values.notna(),
     })  # fmt: skip
-    sums = terms.groupby([rows[key] for key in by], sort=sort).sum()
+    keys = [rows[key] for key in by]
+    sums = terms.groupby(keys, sort=sort).sum()
     means: Series[float] = sums["weighted"] / sums["counted"]
-    return means.where(is_minor(sums["missing"], sums["share"]))
+    of_remaining_users = _of_all_sites(rows, measure).groupby(keys, sort=sort).mean()
+    return means.where(is_minor(sums["missing"], sums["share"]), of_remaining_users)
+
+
+def _of_all_sites(rows: DataFrame, measure: str) -> Series[float]:
+    """Return the weighted column for ``measure`` in the rows for all sites, and NaN wherever there is none."""
+    weighted = next((name for name, plain in WEIGHTED_COLUMNS.items() if plain == measure), "")
+    cells = rows.reindex(columns=["site", weighted])
+    return cells[weighted].astype(float).where(cells["site"].eq("ALL"))
 
 
 def weighted_statistics(runs: _Runs, shares: Sequence[float], together: Latencies) -> dict[str, float]:
     """Return the statistics of ``runs`` under the names in ``WEIGHTED``.
 
-    A statistic that is unbounded for all operations ``together`` stays so. There is no mean if a site was down.
+    A statistic that is unbounded for all operations ``together`` stays so. The mean leaves out a site whose clients
+    were down, as the percentiles do. There is none if a site lacks samples for another reason.
     """
     if together.mean_ms is None:
         return {}
 
     samples, weights = _mixture(runs, shares)
-    counts = _counts(runs)
-    has_samples = counts.max(axis=0) > 0
 
     found = {}
-    if _was_up(counts)[:, has_samples].all() and is_minor((~has_samples * shares).sum(), sum(shares)):
+    if _covers_all_users(runs, shares):
         mean_ms = mean_of_sites([summarise(each).mean_ms or 0.0 for each in samples], weights, if_missing="no mean")
         found["sites_mean_ms"] = math.inf if math.isinf(together.mean_ms) else mean_ms
 
@@ -198,6 +207,25 @@ def weighted_statistics(runs: _Runs, shares: Sequence[float], together: Latencie
     found |= {f"sites_{name}": math.inf for name in _PERCENTILES}
     found |= {f"sites_{name}": ms for name, ms in zip(bounded, percentiles_ms, strict=True)}
     return found
+
+
+def _covers_all_users(runs: _Runs, shares: Sequence[float]) -> bool:
+    """Whether each site without samples had no running clients, or is minor.
+
+    It had none if it sent nothing although it was not held up, and although its share was too large for chance.
+    """
+    import numpy as np
+
+    counts = _counts(runs)
+    site_shares = np.array(shares)
+    is_held_up = np.array([[site.held_up for site in run] for run in runs]) & (counts == 0)
+    has_samples = counts.max(axis=0) > 0
+    if (is_held_up & ~_was_up(counts))[:, has_samples].any():
+        return False
+
+    is_busy = site_shares * counts.sum() >= _FEW * site_shares[has_samples].sum()
+    is_missing = ~has_samples & (is_held_up.any(axis=0) | ~is_busy)
+    return bool(is_minor(site_shares[is_missing].sum(), site_shares.sum()))
 
 
 def _censored_where_stuck(runs: _Runs) -> _Runs:

@@ -8,12 +8,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from consensus_bench.measure.metrics.election_spread import SHARE_RESOLUTION, election_spread_ms, share_after_elections
 from consensus_bench.measure.metrics.intervals import interval
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, OUTAGE_MS, has_sparse_requests
 from consensus_bench.report.common.outcomes.impact import downtime
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row
-from consensus_bench.report.topics.latency_doubts import fairness_doubts
+from consensus_bench.report.topics.latency_doubts import FEW_ELECTIONS, fairness_doubts, rests_on_few_elections
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 
 AVAILABILITY: Final = "availability"
@@ -27,8 +28,8 @@ def _percent(share: float) -> str:
 
 
 IN_TIME: Final = Measure(
-    key="in_time_share", name="availability", number=_percent, unit="%", better="higher", least=0, resolution=0.01,
-    alike=0, paired="t", is_decisive=True,
+    key="in_time_share", name="availability", number=_percent, unit="%", better="higher", least=0,
+    resolution=SHARE_RESOLUTION, alike=0, paired="t", is_decisive=True,
 )  # fmt: skip
 _GAP: Final = Measure(
     key="outage_ms", name="longest gap", number=downtime, unit="s", words={0: "none", math.inf: "does not recover"}
@@ -84,6 +85,11 @@ def _availability(runs: LatencyRuns, protocol: str, site: str) -> Estimate:
         found = found.doubted(doubt.why, least, most, doubt.rivals)
     if runs.value(protocol, "p50_ms", site) == math.inf:
         found = found.doubted("latency grows with the run", low=0.0)
+    if len(by_seed) > 1 and rests_on_few_elections(runs, protocol):
+        scenario = runs.manifest.scenario
+        spread_ms = election_spread_ms([runs.manifest.options_of(protocol)])
+        _, low, high = share_after_elections([*by_seed.values()], spread_ms, scenario.duration - scenario.warmup)
+        found = found.doubted(FEW_ELECTIONS.why, max(low, 0.0), min(high, 1.0))
     return found
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from consensus_bench.measure.metrics.by_kind import prefixed
+from consensus_bench.measure.metrics.election_spread import has_few_elections, is_up_to_elections
 from consensus_bench.report.common.outcomes.verdicts import sets_own_load
 from consensus_bench.report.model import ALL_SITES, Doubt, Estimate
 from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
@@ -22,6 +23,9 @@ TOO_FEW: Final = Doubt("too few operations were measured", 0.0, math.inf)
 UNANSWERED: Final = Doubt("some operations got no response", high=math.inf)
 OWN_OVERLOAD: Final = Doubt("the closed loop causes an overload", low=0.0)
 PARTLY_GROWING: Final = Doubt("some latencies grow with the run", high=math.inf)
+OTHER_USERS: Final = Doubt("the fault left other users than under a rival", 0.0, math.inf)
+FEW_ELECTIONS: Final = Doubt("a few random elections decide the result")
+"""Like any doubt, it bars the test by seed. The elections of a few seeds can all favour one protocol."""
 _TIMED_OUT: Final = "waits for the client timeout can hide the protocol's own speed"
 
 
@@ -46,7 +50,33 @@ def latency_doubts(runs: LatencyRuns, protocol: str, kind: str = "", site: str =
         doubts.append(PARTLY_GROWING)
     if waits_for_timeout(runs, protocol, kind, site):  # with a shorter timeout, it could be as low as the median
         doubts.append(Doubt(_TIMED_OUT, low=runs.value(protocol, prefixed(kind, "p50_ms"), site)))
+    if is_bounded and site == ALL_SITES and (rivals := _with_other_users(runs, protocol)):
+        doubts.append(OTHER_USERS._replace(rivals=rivals))
+    if is_bounded and rests_on_few_elections(runs, protocol):
+        doubts.append(FEW_ELECTIONS)
     return doubts
+
+
+def rests_on_few_elections(runs: LatencyRuns, protocol: str) -> bool:
+    """Whether elections cost it availability in several seeds, but too few to show their spread."""
+    seeds = runs.seeds(protocol)
+    share = runs.value(protocol, "in_time_share")
+    return seeds > 1 and has_few_elections(seeds) and is_up_to_elections(share, runs.most(protocol, "leader_changes"))
+
+
+def _with_other_users(runs: LatencyRuns, protocol: str) -> set[str]:
+    """Return the rivals whose means leave out other sites, because a fault took down other clients."""
+    if "injected_faults" not in runs.rows:
+        return set()
+    measured = [name for name in runs.protocols if math.isfinite(runs.value(name, "mean_ms"))]
+    seeds = set.intersection(*({*runs.by_seed(name, "count")} for name in (protocol, *measured)))
+
+    def silent(name: str) -> set[tuple[str, int]]:
+        counts = {site: runs.by_seed(name, "count", site) for site in runs.sites}
+        return {(site, seed) for site in runs.sites for seed in seeds if not counts[site].get(seed)}
+
+    own = silent(protocol)
+    return {name for name in measured if silent(name) != own}
 
 
 def fairness_doubts(runs: LatencyRuns, protocol: str, kind: str = "") -> Iterator[Doubt]:

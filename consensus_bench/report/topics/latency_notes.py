@@ -8,8 +8,9 @@ from typing import Final
 
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.measure.metrics.backlog import TOLERANCE
+from consensus_bench.measure.metrics.intervals import MIN_RUNS
 from consensus_bench.measure.metrics.latency import HANDFUL, rounded
+from consensus_bench.measure.metrics.queue_trend import TOLERANCE
 from consensus_bench.report.common.outcomes.verdicts import has_steady_rate
 from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Row
@@ -21,6 +22,7 @@ from consensus_bench.report.topics.latency_doubts import (
     TOO_SHORT,
     is_partly_growing,
     overloads_itself,
+    rests_on_few_elections,
     waits_for_timeout,
 )
 from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
@@ -29,6 +31,7 @@ from consensus_bench.scenario.run_list import two_digits
 _ONE_SEED: Final = Note("The latency verdict rests on one seed, too few to rank the tail.")
 _ONE_DRAW: Final = Note("Chance picks the faults or the leader, so one seed cannot rank the latency.", "raise --runs.")
 _ONE_ELECTION: Final = Note("One seed ranks neither the tail nor protocols that both change leaders.", "raise --runs.")
+_FEW_ELECTIONS: Final = Note("So few seeds cannot average out the random elections.", f"use --runs {MIN_RUNS} or more.")
 
 
 def latency_notes(runs: LatencyRuns, deciding: Sequence[Row]) -> list[Note]:
@@ -133,6 +136,8 @@ def _too_little_data(runs: LatencyRuns, deciding: Sequence[Row]) -> Iterator[Not
         yield open_question("operations", "rank the latency", operations_flag(runs.manifest))
     if bounded and min(map(runs.seeds, runs.protocols)) == 1:
         yield _one_seed(runs)
+    elif any(rests_on_few_elections(runs, name) for name in runs.protocols) and not verdict(deciding).winners:
+        yield _FEW_ELECTIONS
     elif not is_sparse:
         yield from seed_questions(deciding)
 

@@ -60,7 +60,7 @@ VALUES = {
     Scenario: COMMON | {
         "precision": [5], "min_distance_km": [500], "load_rates": [[], [10]], "conflict_levels": [[]],
         "nemesis": [{}, {"swarm": False}, {"stopped_at_most": 0}, {"kinds": ["crash"]}],
-        "processes": [[f"{__name__}:idle"]], "least_samples": [0, 5],
+        "processes": [[f"{__name__}:idle"]], "least_samples": [0, 5], "most_seeds": [12],
     },
     Failover: COMMON | {
         "background": [["slow-cpu:leader"]], "at": [4], "settle": [2],

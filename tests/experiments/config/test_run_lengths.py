@@ -100,7 +100,7 @@ def test_the_default_comparison_keeps_its_lengths():
     [
         (["crash:follower@6"], 10_000, 21),
         (["crash:follower@2", "partition:leader|*@7.5"], 10_000, 23),
-        (["pause:leader@3+12"], 10_000, 18),
+        (["pause:leader@3+12"], 10_000, 20),
         (["crash:follower@12"], 3000, 20),
         (["crash:follower@6"], 3000, 16),
         (["crash:follower@6+2"], 10_000, 16),
@@ -110,6 +110,28 @@ def test_the_default_comparison_keeps_its_lengths():
 )
 def test_a_run_continues_for_5_s_after_the_retry_that_a_fault_causes(faults, timeout_ms, duration):
     assert settings(faults=faults, client_timeout=timeout_ms).duration == duration
+
+
+@pytest.mark.parametrize(
+    ("faults", "duration"),
+    [
+        (["crash:follower@5+20"], 30),
+        (["crash:follower@5+6"], 16),
+        (["pause:follower@5+25", "slow-link:leader|*@10+15"], 35),
+        (["crash:follower@30+0.5"], 36),
+        (["crash:follower@2+1,every=5,times=6"], 33),
+        (["crash:follower@2+1,every=5"], 16),
+        (["hand-over:follower@14"], 19),
+        (["crash:follower@5+20", "partition:leader|*@28"], 36),
+    ],
+)
+def test_a_run_continues_for_5_s_after_the_end_of_each_fault(faults, duration):
+    assert settings(faults=faults).duration == duration
+    assert settings(faults=faults[:1], duration=40).duration == 40
+
+
+def test_a_trial_outlasts_the_last_repetition_of_its_fault():
+    assert settings(Failover, faults=["crash:leader@5+1,every=10,times=6"]).duration > 56 + 5
 
 
 def test_a_study_waits_for_the_retry(tmp_path):

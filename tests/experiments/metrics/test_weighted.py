@@ -56,7 +56,7 @@ def test_a_fast_seed_counts_no_more_than_a_slow_one():
     assert [found[f"sites_{name}_ms"] for name in ("mean", "p50", "p90")] == pytest.approx([100, 100, 190])
 
 
-@pytest.mark.parametrize(("count", "share", "mean_ms"), [(3, 1 / 2, 30), (90, 1 / 4, None)], ids=["by chance", "down"])
+@pytest.mark.parametrize(("count", "share", "mean_ms"), [(3, 1 / 2, 30), (90, 1 / 4, 20)], ids=["by chance", "down"])
 def test_a_site_without_samples_in_one_of_two_runs(count, share, mean_ms):
     near, far = every(100, 0, 9000, 10), every(100, 0, 100 * count, 50, site=1)
     assert over_runs(near, joined(near, far), shares=(1, 1)).get("sites_mean_ms") == pytest.approx(mean_ms)

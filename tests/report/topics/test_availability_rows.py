@@ -6,6 +6,7 @@ import pytest
 from known_latencies import CLOSED_LOOP, runs_of
 from row_values import about, span, texts, values
 
+from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import availability_row, is_degraded
 from consensus_bench.report.topics.latency import commit_row, latency_topic, median_row, percentile_row
 from consensus_bench.report.topics.latency_notes import latency_notes
@@ -193,3 +194,29 @@ def test_each_flaw_of_a_run_has_one_note(seeds, manifest, cells, expected):
     notes = latency_notes(runs, latency_topic(runs).deciding_rows)
     assert len(notes) == len(expected)
     assert all(part in note and note.metric == "latency" for part, note in zip(expected, notes, strict=True))
+
+
+def winners(seeds, paxos_share, leader_changes=1):
+    """Multi-Paxos is quicker and more available than Raft with each seed, by the same amount."""
+    noise = [0.001 * (seed % 2) for seed in range(seeds)]
+
+    def cells(share):
+        return {"in_time_share": [share + each for each in noise], "leader_changes": leader_changes}
+
+    runs = runs_of(range(1, seeds + 1), None, raft=(100, 200, cells(0.6)), paxos=(100, 200, cells(paxos_share)))
+    topic = latency_topic(runs)
+    return verdict([topic.rows[index] for index in topic.deciding]).winners
+
+
+def test_a_few_elections_confirm_only_a_lead_that_their_timers_cannot_explain():
+    assert winners(3, 0.625) == winners(9, 0.625) == ()
+    assert winners(3, 0.9) == winners(10, 0.625) == winners(3, 0.625, leader_changes=0) == ("paxos",)
+
+
+@pytest.mark.parametrize(("lost_under_raft", "is_ranked"), [(0, True), (1, False)])
+def test_means_over_different_users_are_not_ranked(lost_under_raft, is_ranked):
+    runs = runs_of((1, 2, 3), None, raft=(100, 200, {}), paxos=(50, 100, {}))
+    runs = LatencyRuns(runs.rows.assign(injected_faults="crash"), runs.manifest)
+    runs = changed(runs, f"protocol == 'paxos' and site == '{runs.sites[0]}'", count=0)
+    runs = changed(runs, f"protocol == 'raft' and site == '{[*runs.sites, 'none'][lost_under_raft]}'", count=0)
+    assert bool(verdict(latency_topic(runs).rows[:1]).winners) == is_ranked
