@@ -7,11 +7,13 @@ import pytest
 from four_sites import setup_with
 from operation_tables import every, joined, operations, window
 
-from consensus_bench.experiments.comparison.run import run_prepared
-from consensus_bench.folder.latency_tables import SUMMARY, read_csv, summary_rows
+from consensus_bench.experiments.variants import Variant, plan_variants
+from consensus_bench.folder.latency_tables import SUMMARY, summary_rows
+from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.metrics.histograms import LatencyHistograms
 from consensus_bench.measure.metrics.latency import latency_samples, summarise
 from consensus_bench.measure.metrics.weighted import weighted_in_run, weighted_over_runs
+from consensus_bench.scenario.run_list import plan
 
 RUN = window(1000, 11_000, is_open_loop=True)
 SITES = ["A", "B", "C"]
@@ -59,15 +61,14 @@ def test_a_latency_that_settles_is_no_overload(extra_ms, run):
 
 
 @pytest.mark.slow
-@pytest.mark.xslow
-def test_a_short_row_whose_backlog_grows_is_measured_for_longer(tmp_path):
-    """A window of 140 commands per round trip of 40 ms carries 3,500 ops/s."""
-    protocols = {"protocols": ["multi-paxos", "raft"], "set": ["multi-paxos.window=140"]}
-    load = {"rate": 400, "conflict": 2, "client_sites": ["A", "B", "C"], "load_rates": "auto", "seeds": 3}
-    run_prepared(setup_with(**protocols, **load, jobs=1, out=str(tmp_path)))
-    rows = [row for row in read_csv(tmp_path / "workloads.csv") if row["offered_ops"] == "4000.0"]
-    found = {row["protocol"]: float(row["sites_mean_ms"]) for row in rows if row["seed"] == "ALL"}
-    assert found == pytest.approx({"multi-paxos": inf, "raft": 40 + (40 + 70) / 3}, rel=0.03)
+@pytest.mark.parametrize(("commands", "mean_ms", "is_repeated"), [(18, inf, True), (100, 40, False)])
+def test_a_short_row_whose_backlog_grows_is_measured_for_longer(commands, mean_ms, is_repeated):
+    """A window of 18 commands per round trip of 40 ms carries 450 of the 600 ops/s."""
+    load = {"workload": {"rate": 600}, "seeds": 3, "duration": 0.6, "client_sites": ["C"]}
+    setup = setup_with(protocols=["multi-paxos"], set=[f"multi-paxos.window={commands}"], **load)
+    [row] = plan_variants(Lab(), [Variant.of("heavy_load", "multi-paxos", setup, plan(setup))])()
+    assert [outcome.numbers.execute.mean_ms for _, outcome in row.finished] == pytest.approx([70 + mean_ms] * 3)
+    assert [run.settings.duration_s > 0.6 for run, _ in row.finished] == [is_repeated] * 3
 
 
 SURVIVORS = (every(100, 0, 11_000, 48, site=1, client=1), every(100, 0, 11_000, 96, site=2, client=2))
