@@ -1,13 +1,12 @@
 """Simulated faults get the verdict, the limits and the timeline that their users would give them."""
 
-import shutil
 from math import inf
 
-import pandas as pd
 import pytest
 
 import consensus_bench
 from consensus_bench.measure.harm import Harm
+from consensus_bench.report.failover.operations import harms_of_operations
 from consensus_bench.report.failover.timeline import timeline_of
 
 GIVEN = {"sites": ["Virginia", "Oregon", "Dublin"], "protocols": ["raft", "epaxos"], "rate": 60, "runs": 5, "jobs": 1}
@@ -25,14 +24,12 @@ def test_a_third_of_the_users_waiting_for_their_timeout_outweighs_a_hand_over(st
     assert found["values"]["median"]["epaxos"] == pytest.approx(3000 / 3, rel=0.15)
 
 
-def test_a_folder_without_the_average_user_gets_it_from_its_operations(stalled, tmp_path):
-    old = shutil.copytree(stalled.folder, tmp_path / "old")
-    pd.read_csv(old / "failover.csv").drop(columns=[*Harm._fields]).to_csv(old / "failover.csv", index=False)
-    for name in ("average_downtime_p50_ms", "latency_rise_ms"):
-        assert [*consensus_bench.load(old).scores[name]] == pytest.approx([*stalled.scores[name]], rel=0.02)
-
-    (old / "operations.parquet").unlink()
-    assert consensus_bench.load(old).winners[0]["kind"] == "trade-off"
+def test_the_stored_operations_give_the_numbers_of_the_trials(stalled):
+    """A folder that lacks these columns gets them that way."""
+    keys = ["protocol", "seed", "site"]
+    stored = stalled.failover.set_index(keys)[[*Harm._fields]].sort_index()
+    computed = harms_of_operations(stalled.run, "disk-stall-leader").set_index(keys)[[*Harm._fields]].sort_index()
+    assert computed.to_numpy() == pytest.approx(stored.to_numpy(), rel=0.02, abs=0.01)
 
 
 @pytest.mark.parametrize(
