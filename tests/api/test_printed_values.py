@@ -70,7 +70,7 @@ def test_a_study_sees_the_outage_of_writes_at_the_faulty_replica(tmp_path):
     study = consensus_bench.study(vary, kind="failover", **settings, limits=limits, out=tmp_path / "study")
 
     assert study.results["downtime_ms"].max() < 1000 < printed_ms
-    assert study.scores["downtime_ms"].item() == pytest.approx(printed_ms, abs=0.01)
+    assert study.scores["downtime_p50_ms"].item() == pytest.approx(printed_ms, abs=0.01)
     assert study.exit_status == 1
     assert_json_has_the_scores(study)
 

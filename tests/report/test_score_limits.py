@@ -69,3 +69,15 @@ def test_a_study_draws_an_endless_downtime_above_all_others(tmp_path, xs):
         [guide] = (line for line in axes.lines if line.get_label() == "_guide")
         before, top, after = guide.get_ydata()
         assert (before, after) == (1100, 1500) and 1500 < top < axes.get_ylim()[1]
+
+
+def test_the_average_user_of_a_backlog_that_never_ends_is_drawn_as_infinite(tmp_path):
+    rows = [
+        (x, "raft", 1, site, 0, ms, ms, ms, 200.0, 0, 0, average_ms, down, 40_000.0)
+        for x, ms, average_ms, down in ((1, 500.0, 700.0, 0.0), (2, math.inf, 39_000.0, 1.0))
+        for site in ("a", "ALL")
+    ]
+    found = study(tmp_path, "failover", f"{COLUMNS} average_downtime_ms down_at_end_share observed_ms", rows)
+    assert found.scores.iloc[:, 0].tolist() == [700, 39_000]
+    assert consensus_bench.plot(tmp_path).points["average_downtime_p50_ms"].tolist() == [700, math.inf]
+    assert verdict(found, "average_downtime_p50_ms", 50_000) == ("inconclusive", 39_000)

@@ -78,6 +78,8 @@ def _availability(runs: LatencyRuns, protocol: str, site: str) -> Estimate:
     else:
         low, high = 1 - (1 - share) * luck, 1 - (1 - share) / luck
     found = Estimate(share, min(share, max(low, 0.0)), max(share, min(high, 1.0)), by_seed)
+    if len(by_seed) < 2:  # its range is a guess
+        found = replace(found, interval=(-math.inf, math.inf))
 
     for doubt in fairness_doubts(runs, protocol):  # what could raise a latency could lower the availability
         least = 0.0 if doubt.high == math.inf else math.inf
