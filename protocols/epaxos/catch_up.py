@@ -21,6 +21,7 @@ from consensus_bench.protocols.common.flow_control import (
     command_bytes,
     link_filling_chunk_bytes,
 )
+from consensus_bench.protocols.common.queued_values import burst_ms
 from consensus_bench.protocols.epaxos.messages import Committed, Fetch
 from consensus_bench.protocols.epaxos.recovery_queue import largest_recent_bytes
 from consensus_bench.protocols.epaxos.streams import Streams
@@ -34,8 +35,6 @@ _CHUNK_INSTANCES: Final = CHUNK_BYTES // HEADER_BYTES
 """The most instances that fit into a chunk."""
 _MAX_HELD: Final = 1024
 """The most numbers that a ``Fetch`` lists as held."""
-_QUEUED_TICKS: Final = 4
-"""How much longer a replica waits for a large command that may be queued. A full link delivers once per round trip."""
 _LARGE_POLL_SWEEPS: Final = 8
 """The age from which a replica polls for the decision of a large command. Recovery starts soon afterwards."""
 
@@ -50,10 +49,13 @@ def first_missing(epaxos: EPaxosCore, row: int, number: int) -> int:
     return number
 
 
-def _may_be_queued(epaxos: EPaxosCore, row: int, number: int) -> bool:
+def _may_be_queued(epaxos: EPaxosCore, ctx: Context, row: int, number: int, ticks: int) -> bool:
     """Whether a large command may still be on its way. Its leader's report would queue behind it on the same link."""
     is_awaited = row != epaxos.me and not epaxos.suspected >> row & 1 and epaxos.reported[row][row] < number
-    return is_awaited and largest_recent_bytes(epaxos) > PROBE_BYTES
+    if not is_awaited:
+        return False
+    size = largest_recent_bytes(epaxos)
+    return size > PROBE_BYTES and ticks * epaxos.options.heartbeat_ms < burst_ms(ctx, size)
 
 
 class CatchUp(State):
@@ -95,7 +97,7 @@ class CatchUp(State):
             self.gaps[row] = number
             if earlier.get(row) != number:
                 continue
-            if _may_be_queued(epaxos, row, number) and waited.get(row, 0) < _QUEUED_TICKS:
+            if _may_be_queued(epaxos, ctx, row, number, waited.get(row, 0)):
                 self.waited[row] = waited.get(row, 0) + 1
             else:
                 self.fetch(epaxos, ctx, self.source(epaxos, row, number), row, number)

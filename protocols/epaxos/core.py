@@ -70,6 +70,7 @@ from consensus_bench.contract import (
     View,
     ns,
 )
+from consensus_bench.protocols.common.queued_values import is_large
 from consensus_bench.protocols.common.quorums import majority
 from consensus_bench.protocols.common.roles import mask_of
 from consensus_bench.protocols.common.sessions import Sessions
@@ -204,8 +205,8 @@ class EPaxosCore(Replica):
         self.leading: dict[InstanceId, Leading] = {}
         """The proposals that this replica has in phase 1 or 2, as command leader or recoverer."""
         self._sent_to: dict[InstanceId, int] = {}
-        """With ``thrifty``: the bit mask of the peers that were sent the command of each of this replica's instances.
-        The quorum can change while an instance is in flight."""
+        """With ``thrifty`` or a large value: the bit mask of the peers that were sent the command of each of this
+        replica's instances. The quorum can change while an instance is in flight."""
         self.recovering: dict[InstanceId, Recovery] = {}
         """This replica's recoveries that have not yet chosen a value to propose."""
 
@@ -339,12 +340,15 @@ class EPaxosCore(Replica):
         return 0 if self.rules.counts_sequence or not self.graph.pairwise else ctx.clock_ns
 
     def _send_pre_accept(self, ctx: Context, proposal: PreAccept) -> None:
-        ctx.broadcast(ctx.keeping_up(self.targets, proposal), proposal)
+        recipients = ctx.keeping_up(self.targets, proposal)
+        ctx.broadcast(recipients, proposal)
         if self.options.thrifty:
             self._add_recipients(proposal.instance, 1, self.targets)
+        elif is_large(proposal.command):
+            self._add_recipients(proposal.instance, 1, recipients)
 
     def _add_recipients(self, first: InstanceId, count: int, peers: Sequence[int]) -> None:
-        """Remember that a thrifty leader has sent ``peers`` the commands of ``count`` consecutive instances."""
+        """Remember that the leader has sent ``peers`` the commands of ``count`` consecutive instances."""
         row, start = first
         added = mask_of(peers)
         for number in range(start, start + count):

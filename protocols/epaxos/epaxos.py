@@ -15,6 +15,7 @@ from consensus_bench.contract.state import slots
 from consensus_bench.protocols.common.batching import ReadBatch
 from consensus_bench.protocols.common.health import Measure, Report
 from consensus_bench.protocols.common.peers import MAX_PENALTY_NS, PeerRanking, Probe, ProbeReply
+from consensus_bench.protocols.common.queued_values import is_large
 from consensus_bench.protocols.common.quorums import fast_quorum, majority
 from consensus_bench.protocols.common.round_trips import Ping, Pong
 from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId, union
@@ -348,7 +349,11 @@ class EPaxos(EPaxosCore):
             broadcast = ctx.broadcast if synced else ctx.broadcast_unsynced
             have_payload, others = split(self, self.others, decision.instance)
             short = CommitShort(decision.instance, decision.deps, decision.seq)
-            broadcast(ctx.keeping_up(have_payload, short), short)
+            recipients = ctx.keeping_up(have_payload, short)
+            if is_large(decision.command):  # a lagging peer that has the value would otherwise fetch it again
+                holders = self._sent_to.get(decision.instance, 0)
+                recipients = tuple([r for r in have_payload if r in recipients or holders >> r & 1])
+            broadcast(recipients, short)
             broadcast(ctx.keeping_up(others, decision), decision)
         else:
             EPaxosCore._send_commit(self, ctx, decision, synced)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import NOOP, Command, Context, State, ns
 from consensus_bench.protocols.common.flow_control import CHUNK_BYTES, PROBE_BYTES, command_bytes, resend_bytes
+from consensus_bench.protocols.common.queued_values import resend_delay_ms
 from consensus_bench.protocols.epaxos.attributes import InstanceId
 from consensus_bench.protocols.epaxos.messages import Leading, Recovery
 
@@ -70,6 +71,9 @@ class Retransmission(State):
                 continue
 
             targets = tuple(peer for peer in epaxos.others if not leading.voters >> peer & 1)
+            overdue_ms = (leading.age - epaxos.retry_ticks) * epaxos.options.heartbeat_ms
+            if overdue_ms < resend_delay_ms(ctx, leading.proposal.command, targets):
+                continue
             if self.charge(leading.proposal.command, len(targets), _budget(epaxos, ctx)):
                 if probably_queued:
                     queued += 1

@@ -11,6 +11,7 @@ from typing import Final
 
 from consensus_bench.contract import Context, State
 from consensus_bench.protocols.common.flow_control import chunk_bytes, count_fitting, is_paced
+from consensus_bench.protocols.common.queued_values import Replies
 from consensus_bench.protocols.epaxos.messages import Commit
 
 _MESSAGES_PER_CHUNK: Final = 8
@@ -20,18 +21,26 @@ _MESSAGES_PER_CHUNK: Final = 8
 class Streams(State):
     """The decisions that are on their way to lagging peers."""
 
-    __slots__ = ("in_flight",)
+    __slots__ = ("in_flight", "replies")
 
     def __init__(self) -> None:
         self.in_flight: dict[tuple[int, int], tuple[int, int]] = {}
         """By peer and row: the first instance number of its latest request, and the last number that it was sent."""
+        self.replies = Replies()
 
     def split(self, ctx: Context, peer: int, requested: list[Commit], budget: int) -> Iterator[tuple[Commit, ...]]:
         """Yield the decisions for each message that answers a request. Send it before taking the next.
 
-        A request gets one chunk of ``budget`` bytes, unless its first decision is on its way. A repeated request means
-        that it was lost. For a lagging peer, that much stays in flight, and more while its link has room.
+        A request gets one chunk of ``budget`` bytes, unless its first decision is on its way. For a lagging peer, that
+        much stays in flight, and more while its link has room. A repeated request means that the reply was lost, unless
+        large values may have held it up.
         """
+        row, first = requested[0].instance
+        if not self.replies.may_be_queued(ctx, peer, row, first):
+            yield from self._chunks(ctx, peer, requested, budget)
+            self.replies.record(ctx, peer, row, first, requested[0].command)
+
+    def _chunks(self, ctx: Context, peer: int, requested: list[Commit], budget: int) -> Iterator[tuple[Commit, ...]]:
         row, first = requested[0].instance
         earlier_first, last = self.in_flight.pop((peer, row), (0, 0))
         unsent = list(requested)
