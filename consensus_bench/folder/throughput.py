@@ -36,6 +36,7 @@ class Cost(msgspec.Struct, frozen=True):
 BUSY: Final = 0.9
 """If the backlog grows while all utilizations are below this, the limit lies in the protocol."""
 UNEXPLAINED: Final = "unexplained"
+BURSTS: Final = "bursts"
 ONE_KEY: Final = "hot key"
 LATENCY_TARGET: Final = "latency target"
 NOT_SATURATED: Final = "not saturated"

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeAlias
 from msgspec import Struct
 from msgspec.structs import replace
 
-from consensus_bench.folder.throughput import CPU, LATENCY_TARGET, NOT_SATURATED, ONE_KEY, SITE_SEPARATOR, Cost
+from consensus_bench.folder.throughput import BURSTS, CPU, LATENCY_TARGET, NOT_SATURATED, ONE_KEY, SITE_SEPARATOR, Cost
 from consensus_bench.measure.metrics.intervals import Interval
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.model import Estimate
@@ -24,6 +24,7 @@ CPU_MISMATCH: Final = 0.08
 """An estimate and the load that fills the CPU usually differ by half of this, or less."""
 _OPS: Final = "max_throughput_ops"
 _LIGHT_SHARE: Final = 0.1
+_SEEDS_AGREE: Final = 0.1
 _SUCCESSOR_FACTOR: Final = 2
 """How far another site of the leader may move a maximum. Round trips to a quorum often differ by nearly as much."""
 _SEEDS_FOR_SUCCESSOR: Final = 3
@@ -47,6 +48,8 @@ class Maximum(Struct, frozen=True, kw_only=True):
     """Whether a fitted CPU cost widens the range. A latency target widens it in the same way."""
     saturation_ops: float
     """The maximum without a latency target."""
+    paced_ops: float
+    """If bursts limit it, the maximum with evenly spaced requests."""
     cpu_us: float
     busiest_cpu_us: float
     batch_size: int | None
@@ -95,17 +98,17 @@ def _highest(variants: Sequence[Sequence[_Search]]) -> Maximum:
     seeds = max(variants, key=lambda seeds: _mean(seeds, _OPS))
     bottleneck = mode(each.get("bottleneck", "") for each in seeds)
     usual = [each for each in seeds if each.get("bottleneck", "") == bottleneck]
-    costs: dict[str, Any] = {name: _mean(usual, name) for name in Cost.__struct_fields__ if _distinct(usual, name)}
     unserved = (site for sites in _distinct(seeds, "unserved_sites") for site in sites.split(SITE_SEPARATOR))
     return Maximum(
         estimate=_with_own_doubts(_estimate(seeds, variants), seeds),
         variant=seeds[0].get("variant", ""),
         resource=usual[0].get("bottleneck_resource", bottleneck),
         site=usual[0].get("bottleneck_site", ""),
-        cost=Cost(**costs),
+        cost=_cost(usual),
         by_cpu_ops=max(fmean(each[_OPS] * _cpu_factor(each) for each in own) for own in variants),
         has_assumed_cost=any(each.get("low_ops", math.inf) < each[_OPS] for each in seeds),
         saturation_ops=_mean(seeds, "saturation_ops"),
+        paced_ops=_mean([each for each in usual if bottleneck == BURSTS], "high_ops"),
         cpu_us=_mean(seeds, "cpu_us_per_op"),
         busiest_cpu_us=_mean(seeds, "busiest_cpu_us_per_op"),
         batch_size=max(map(int, _distinct(seeds, "batch_size")), default=None),
@@ -117,13 +120,27 @@ def _highest(variants: Sequence[Sequence[_Search]]) -> Maximum:
     )
 
 
+def _cost(seeds: Sequence[_Search]) -> Cost:
+    """Average the costs, unless they are those of a link. Seeds can fill different ones, and no link has their mean."""
+    if of_links := sorted((each for each in seeds if "link_rtt_ms" in each), key=lambda each: each[_OPS]):
+        seeds = [of_links[len(of_links) // 2]]
+    costs: dict[str, Any] = {name: _mean(seeds, name) for name in Cost.__struct_fields__ if _distinct(seeds, name)}
+    return Cost(**costs)
+
+
 def _estimate(seeds: Sequence[_Search], variants: Sequence[Sequence[_Search]]) -> Estimate:
     """The range covers the seeds and the plausible costs. With those, any of the ``variants`` may be the highest."""
     ops = _mean(seeds, _OPS)
     low = max(min(_range(each)[0] for each in own) for own in variants)
     high = max(_range(each)[1] for own in variants for each in own)
     by_seed = {int(each["seed"]): each[_OPS] for each in seeds if "seed" in each}
-    return Estimate(ops, low, high, by_seed, is_rough=is_wide(Interval(ops, low, high)))
+    return Estimate(ops, low, high, by_seed, is_rough=is_wide(Interval(ops, low, high)) or _disagree(seeds))
+
+
+def _disagree(seeds: Sequence[_Search]) -> bool:
+    """Whether searches differ by more than their resolution explains. Estimates are coarser, and say so."""
+    found = [each[_OPS] for each in seeds if not _is_estimate(each)]
+    return bool(found) and bool(max(found) > (1 + _SEEDS_AGREE) * min(found))
 
 
 def _range(search: _Search) -> tuple[float, float]:

@@ -131,6 +131,8 @@ def _costs(found: _Maxima, operation: str) -> Iterator[Row]:
 def _other_loads(found: _Maxima, manifest: Manifest, rate: Measure) -> Iterator[Row]:
     load = replace(rate, better="", words={0: "no load"})
     yield _detail(found, "all replicas keep up at", replace(load, key="keep_up_ops"), lambda each: each.keep_up_ops)
+    paced = replace(load, key="paced_ops")
+    yield _detail(found, "with evenly spaced requests", paced, lambda each: each.paced_ops)
     if manifest.scenario.slo:
         unlimited = replace(load, key="saturation_ops")
         yield _detail(found, "without the target", unlimited, lambda each: each.saturation_ops)

@@ -7,7 +7,7 @@ from typing import Final, TypeAlias
 
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
-from consensus_bench.folder.throughput import LATENCY_TARGET, NO_LOAD, UNEXPLAINED
+from consensus_bench.folder.throughput import BURSTS, LATENCY_TARGET, NO_LOAD, UNEXPLAINED
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import Named, named_cause
@@ -74,6 +74,8 @@ def order_notes(rows: Sequence[Row], searches: Frame, manifest: Manifest, hot_sh
 def _unusual_limit(found: Maximum) -> str:
     if found.resource == LATENCY_TARGET and found.is_light_load:
         return f"the latency {'is close to' if found.estimate.value else 'exceeds'} the target even on idle machines"
+    if found.resource == BURSTS:
+        return "bursts of requests pile up or time out, although no resource is full on average"
     return "the backlog grows although no resource or window is full" if found.resource == UNEXPLAINED else ""
 
 

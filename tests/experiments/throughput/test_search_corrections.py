@@ -12,6 +12,7 @@ from consensus_bench.experiments import throughput
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.prober import Prober
 from consensus_bench.experiments.throughput.search import find_capacity, predicted
+from consensus_bench.experiments.throughput.tables import capacity_range
 from consensus_bench.experiments.throughput.tasks import scorecard_searches
 from consensus_bench.measure import probes
 from consensus_bench.measure.metrics.lag import Lag
@@ -224,6 +225,27 @@ def test_a_maximum_that_random_arrivals_refute_is_lowered_with_or_without_a_swee
     levels = [run.settings.workload.rate for run, _ in found.finished if run.purpose == "load"]
     assert len({*levels}) == len(levels) == (7 if load_rates else 0)
     assert len({run.key for run, _ in found.finished}) == len(found.finished)
+
+
+@pytest.mark.parametrize(
+    "collapsed",
+    [lambda rate: timing_out(rate, 100), lambda rate: probe(rate, 30, network_card=1)],
+    ids=["timeouts", "full NIC"],
+)
+def test_a_collapse_below_the_paced_maximum_is_blamed_on_bursts(collapsed):
+    found = bursty(lambda rate: probe(rate, cpu=rate / 100, network_card=0.2) if rate < 70 else collapsed(rate))
+    assert (found.capacity.resource, found.capacity.replica) == ("bursts", None)
+    low_ops, high_ops = capacity_range(found)
+    assert 70 / 1.1 <= low_ops == found.capacity.ops < 70
+    assert high_ops == pytest.approx(100, abs=1)
+    assert {85, found.capacity.ops} <= {round(each.offered_ops) for each in found.probes}
+
+
+def test_a_resource_that_only_an_overload_fills_is_not_the_bottleneck():
+    def probe_at(rate):
+        return probe(rate, cpu=rate / 102, network_card=0.2) if rate < 100 else probe(rate, 50, network_card=1)
+
+    assert Findings(planned(**ROUND), system(probe_at)).capacity.resource == "CPU"
 
 
 @pytest.mark.parametrize(

@@ -72,6 +72,30 @@ def variants(protocol, **ops):
 # One protocol's cell
 
 
+@pytest.mark.parametrize(("other_ops", "is_rough"), [(72, False), (62, True)])
+def test_a_maximum_is_marked_if_its_seeds_disagree(other_ops, is_rough):
+    searches = pd.DataFrame([search("epaxos", 77.4), search("epaxos", other_ops, seed=2)])
+    assert maxima(searches, ["epaxos"])["epaxos"].estimate.is_rough == is_rough
+
+
+def test_the_round_trip_of_the_full_link_is_that_of_a_link():
+    links = [(62, 240, 200_000), (77.4, 170, 260_000)]
+    rows = [
+        search("epaxos", ops, resource="TCP window", seed=seed, link_rtt_ms=rtt_ms, link_bytes_per_op=size)
+        for seed, (ops, rtt_ms, size) in enumerate(links)
+    ]
+    found = numbers(searched(*rows))
+    assert (found["link_rtt_ms", "epaxos"], found["link_bytes_per_op", "epaxos"]) == (170, 260_000)
+
+
+def test_a_maximum_that_bursts_limit_is_given_beside_the_paced_one():
+    topic = searched(search("atlas", 20, resource="bursts", high_ops=27.4), search("epaxos", 27, high_ops=28))
+    found = numbers(topic)
+    assert (found["max_throughput_ops", "atlas"], found["paced_ops", "atlas"]) == (20, 27.4)
+    assert ("paced_ops", "epaxos") not in found
+    assert facts(topic)["limited by"] == {"atlas": "bursts", "epaxos": "CPU"}
+
+
 def test_a_maximum_is_the_mean_of_the_seeds_within_their_ranges():
     topic = searched(search("raft", 900, low_ops=800), search("raft", 1100, seed=2, high_ops=1300))
     [row] = tidy_frame([topic]).query("measure == 'max_throughput_ops'").to_dict("records")
