@@ -101,7 +101,7 @@ def printed_seeds(text):
 
 
 @pytest.mark.slow
-def test_each_violation_precedes_the_next_run_and_the_shortest_of_each_property_is_minimized(script):
+def test_each_violation_precedes_the_next_run_and_the_shortest_of_each_property_is_minimized(script, monkeypatch):
     result = script.soak()
     assert script.events == [
         "run 1", "run 2", "violated 2", "run 3", "run 4", "violated 4", "run 5", "violated 5", "run 6",
@@ -112,6 +112,7 @@ def test_each_violation_precedes_the_next_run_and_the_shortest_of_each_property_
     assert (result.runs, result.planned_runs) == (6, 6)
 
     script.events.clear()
+    monkeypatch.setattr("consensus_bench.lab.output_folder.has_foreign_code", lambda _: False)  # as if it were shipped
     assert script.soak().reused
     assert script.events == ["violated 2", "violated 4", "violated 5"]
 

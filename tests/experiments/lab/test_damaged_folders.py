@@ -84,7 +84,8 @@ def result_in(folder):
 
 
 def run(kind):
-    return invoke(*shlex.split(COMMANDS[kind]), "--quiet", "--jobs", "1", "--out", "out").exit_code
+    quiet = [] if kind == "plan" else ["--quiet"]
+    return invoke(*shlex.split(COMMANDS[kind]), *quiet, "--jobs", "1", "--out", "out").exit_code
 
 
 def run_until_second_is_stored(kind, ending):
