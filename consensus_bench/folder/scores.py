@@ -163,7 +163,7 @@ WITHOUT_SWEEPS: Final = {
 """By command, the unit and direction of each score that it shares with its studies."""
 OF_STUDY: Final = WITHOUT_SWEEPS | {"compare": WITHOUT_SWEEPS["compare"] | metrics_in(FURTHER_LATENCY)}
 OF_COMMAND: Final = WITHOUT_SWEEPS | {
-    "compare": WITHOUT_SWEEPS["compare"] | BY_PROTOCOL.metrics | OF_SWEEPS | {"peak_ops": RATE},
+    "compare": {**WITHOUT_SWEEPS["compare"], **BY_PROTOCOL.metrics, **OF_SWEEPS, "peak_ops": RATE},
     "throughput": WITHOUT_SWEEPS["throughput"] | _NEAR_MAXIMUM,
 }
 _METRICS: Final = {name: each for table in (*OF_STUDY.values(), metrics_in(COLUMNS)) for name, each in table.items()}

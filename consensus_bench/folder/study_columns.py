@@ -34,6 +34,7 @@ LATENCY_COLUMNS: Final = {
     "contended_p50_ms": Column(TIME, "Response time on the hot key, p50", section="Latency"),
     "private_p50_ms": Column(TIME, "Response time on other keys, p50", section="Latency"),
     "fast_share": Column(MERIT, "Share of commits on the fast path", section="Latency", digits=3),
+    "leader_changes": Column(),  # stored as a float
     "below_lower_bound": _COUNT,
     "busiest_site": _TEXT,
     "busiest_resource": _TEXT,
