@@ -52,11 +52,11 @@ def command(
     from consensus_bench.reproduce.values import COLUMNS
 
     with resuming_reports(), resumable(quiet or as_json) as progress:
-        folder, _, is_reused = reproduce([*(shipped() if run_all else ()), *names], out, jobs or 0, progress)
+        folder = reproduce([*(shipped() if run_all else ()), *names], out, jobs or 0, progress).path
         report = None if no_report else str(write_report(folder))
         run = Reproduction(folder)
     if no_report:
-        defer_report(folder, is_reused)
+        defer_report(folder)
     if as_json:
         rows = [{name: getattr(value, name) for name in COLUMNS} for value in run.compared]
         summary = {"folder": str(folder), "report": report, "ok": not run.violations, "scores": json_rows(run.scores)}

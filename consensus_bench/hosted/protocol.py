@@ -59,6 +59,11 @@ class _Host:
             self._process = Process(self._name, [*([sys.executable] if program.suffix == ".py" else []), str(program)])
         return self._process
 
+    def stop(self) -> None:
+        """End the process, if there is one. The next use starts another."""
+        if self._process:
+            self._process.close()
+
     def implementation(self, protocol: type[Hosted]) -> Implementation:
         """Build the program if necessary, and check its conformance if it has changed."""
         if self._checked and self._checked.sha256 == user_code.pinned_program(self._target):
@@ -74,6 +79,15 @@ class _Host:
         if self._target:
             user_code.record_program(self._target, digest)
         return self._checked
+
+
+_users_hosts: Final[list[_Host]] = []
+
+
+def stop_users_hosts() -> None:
+    """End the processes of all ``exec:PATH``. They may have loaded files that have changed since."""
+    for host in _users_hosts:
+        host.stop()
 
 
 def _digest(program: Path) -> str:
@@ -134,6 +148,7 @@ def _shipped(spec: str, checkout: Path | None) -> type[Hosted]:
 def _users(spec: str, program: Path, _sha256: str) -> type[Hosted]:
     name = re.sub(r"[^\w.+-]+", "-", program.stem).strip("_.+-") or "host"
     host = _Host(name, spec, lambda: (program, ""))
+    _users_hosts.append(host)
     try:
         return _define(name, spec, host.process().description, host)
     except (TypeError, msgspec.ValidationError) as error:

@@ -35,6 +35,7 @@ from consensus_bench.folder.manifest_file import SCENARIO_FILE, SIZING_LIMITS, V
 from consensus_bench.folder.other_releases import this_release
 from consensus_bench.folder.tables import Results, Tables, write_tables
 from consensus_bench.folder.used_inputs import UsedInputs
+from consensus_bench.hosted.protocol import stop_users_hosts
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.claim import (
     CLAIM_FILE,
@@ -139,6 +140,7 @@ def conduct[R](
     if folder.is_complete():
         return RunFolder(folder.path, read_manifest(folder.path) or {}, reused=True)
 
+    stop_users_hosts()
     stop: BaseException | None = None
     with folder.opened() as store, pinned(snapshots()):
         try:
