@@ -116,7 +116,7 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         float,
         replace(
             Scenario.declared()["precision"],
-            help="Add trials until the confidence interval of each median downtime is within PERCENT of it, or "
+            help="Add trials until the average user's median downtime is known within PERCENT, or "
             "within 100 ms, and while only the tails can separate two protocols. Busy clusters get fewer. "
             "With 0, no trials are added.",
             default_text=f"{DEFAULT_PRECISION:g}; 0 with --runs or --limit",
