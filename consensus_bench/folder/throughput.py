@@ -70,7 +70,7 @@ class Evidence(NamedTuple):
     route: str
     batch_size: int | None
     batch_ms: float | None
-    window: int | None
+    window: float | None
     thrifty: int
     low_ops: float
     high_ops: float
