@@ -25,7 +25,7 @@ _SHOWN: Final = {
 _ROWS: Final = {
     "etcd-maximum": ("Maximum, ops/s", "sites", "Virginia"),
     "etcd-crash": ("downtime (median", "surviving sites", "longest wait", "latency before"),
-    "split-votes": ("downtime (median", "the average user", "the average user", "surviving sites", "  trials with 2+", "latency before"),
+    "split-votes": ("downtime (median", "the average user", "surviving sites", "  trials with 2+", "latency before"),
     "stale-replica": ("downtime", "median / worst", "the average user"),
 }
 """If the page shows only some rows of a table: how its heading and those rows begin."""
