@@ -89,7 +89,7 @@ def test_the_report_has_the_percentile_of_all_operations(folder, p99_ms):
     assert runs["p99_ms"].mean() != expected
 
     study = StudyReport(folder)
-    assert study.scores.at[(16, "raft"), "execute_p99_ms"] == expected
+    assert study.scores["execute_p99_ms"].isna().all()  # as in a comparison of under 1,000 operations
     rows = study.estimates.query("protocol == 'raft' and condition == 'execute' and measure == 'p99_ms'")
     assert dict(zip(rows["site"], rows["value"], strict=True)) == approx(p99_ms["raft"].to_dict(), rel=WIDTH)
     assert not any("means over" in note for note in study.notes)
