@@ -117,7 +117,7 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
     if not has_only_gaps(run):
         surviving = _with_minor_details(explained(surviving, trials, run.recorded, _time(run), verdict(deciding).front))
     at_sites = [surviving, *(row for column, row in others if _NAMES[column] == _AT_CRASH)]
-    further = [replace(row, is_quoted=True) for column, row in others if _is_further(run, column, row)]
+    further = [replace(as_ranked(row), is_quoted=True) for column, row in others if _is_further(run, column, row)]
     if ruled and point_different_ways([ruled[0], *at_sites]):
         at_sites = [replace(row, is_quoted=True) for row in at_sites]
     average = [replace(row, reasons=surviving.reasons) for row in ruled[:1]]
