@@ -107,6 +107,12 @@ def _is_saved_study_with_faults(data: Mapping[str, Any]) -> bool:
     return _has_unsaved_duration(data) and data.get("kind", "study") == "study" and has_faults
 
 
+def _leaves_seeds_to_elections(data: Mapping[str, Any]) -> bool:
+    """A comparison with faults, and without a number of seeds."""
+    is_comparison = data.get("kind", "compare") == "compare" and not varied(data)
+    return is_comparison and bool(data.get("faults")) and data.keys().isdisjoint(("seed", "seeds"))
+
+
 _FORMER_SETTINGS: Final[tuple[tuple[int, str, Any, Callable[[Mapping[str, Any]], bool]], ...]] = (
     # The format that changed the default, the key, its value in all lower formats, and the scenarios that it concerns.
     *((3, f"workload.{key}", value, _replays_logs) for key, value in _EXACT_TIMES.items()),
@@ -119,6 +125,7 @@ _FORMER_SETTINGS: Final[tuple[tuple[int, str, Any, Callable[[Mapping[str, Any]],
     (10, "topology", "aws-2025", needs_topology),
     (10, "workload.preloaded", False, _lacks_ycsb),
     (13, "workload.equal_loads", True, _has_shares),
+    (16, "most_seeds", 0, _leaves_seeds_to_elections),
 )
 
 

@@ -1,6 +1,7 @@
 """Converts a stored ``manifest.json``, and the ``plan.json`` that stands for it in a plan's folder.
 
 Format 1 covers every release up to 0.17.0, so its steps go by the version of the code that wrote the manifest.
+Format 2 is that of 0.18.0. It has no checksums, so the files of such a folder are read unchecked.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from consensus_bench.migrations.nested import Data, needs_topology
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 from consensus_bench.migrations.scenarios import had_default_nemesis, with_dropping_links, without_switches
 
-MANIFEST_FORMAT: Final = 2
+MANIFEST_FORMAT: Final = 3
 
 _SCENARIO_FORMATS: Final = {2: 2, 3: 4, 4: 5, 5: 5, 6: 6, 7: 7, 8: 8, 9: 8, 10: 9, 11: 10, 12: 11, 13: 12, 14: 13}
 """The format of the scenarios of release 0.N.0, by N. The later ones have ``_LAST_SCENARIO_FORMAT``."""
@@ -58,6 +59,8 @@ def migrate_manifest(stored: Mapping[str, Any]) -> Data:
     ``definitions`` tags each subject that the run measured otherwise than today. ``former_options`` has the values of
     the options that did not exist yet, or had another default, by shipped protocol.
     """
+    if stored.get("format") == 2:
+        return {**stored, "format": MANIFEST_FORMAT}
     if stored.get("format") != 1:
         return dict(stored)
 

@@ -18,9 +18,10 @@ from consensus_bench.migrations.defaults import (
     with_former_responses,
 )
 from consensus_bench.migrations.nested import Data, dotted, in_varied_tables, setting_tables, varied, workload_of
+from consensus_bench.migrations.open_choices import changed_choices, with_recorded_durations
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 
-SCENARIO_VERSION: Final = 15
+SCENARIO_VERSION: Final = 16
 
 _TODAYS_METHOD: Final = "is from an earlier release; its settings are kept, and it is measured by today's method"
 _TODAYS_COSTS: Final = "varies profiles whose costs have changed since; they get today's costs"
@@ -55,6 +56,15 @@ def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}
     if version >= SCENARIO_VERSION:
         return Migrated(data, [])
 
+    if version < 15:
+        data, notes = _with_former_machines_and_defaults(data, version, manifest)
+    else:
+        data, notes = with_recorded_durations(with_former_defaults(data, version), manifest), []
+    return Migrated(data, notes if _TODAYS_METHOD in notes else [*notes, *changed_choices(data)])
+
+
+def _with_former_machines_and_defaults(data: Data, version: int, manifest: Mapping[str, Any]) -> Migrated:
+    """Convert a scenario of a format up to 14."""
     notes = [_TODAYS_METHOD] if version < 14 or _selects_other_method(data) else []
     if version == FIRST_RELEASE:
         data = with_dropping_links(data)

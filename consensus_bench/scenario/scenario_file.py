@@ -141,7 +141,7 @@ def read_given(
         kind = kind_of(file)
         values, notes = _migrated(file, kind, manifest)
         if applies:
-            resolved, _ = _migrated(table | {key: file[key] for key in _SHARED if key in file}, kind, manifest)
+            resolved, notes = _migrated(table | {key: file[key] for key in _SHARED if key in file}, kind, manifest)
         else:
             values, resolved = split_saved(values, file)
         values = _located(named | values, path, manifest)

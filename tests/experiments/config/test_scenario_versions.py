@@ -119,7 +119,7 @@ def test_a_notice_is_printed_before_a_scenario_imports_code(file, capsys):
         ("a." * 100_000 + "a = 1", "nested"),
         ("[" + "a." * 100_000 + "a]", "nested"),
         ("seed = " + "1" * 5000, "not TOML"),
-        ("version = 16\nnew = 1", "version = 16"),
+        (f"version = {SCENARIO_VERSION + 1}\nnew = 1", f"version = {SCENARIO_VERSION + 1}"),
         ("version = true", "version"),
         ("defaults = 1", "a table"),
     ],
