@@ -64,7 +64,8 @@ def saved_spec(protocol: object) -> str:
     if protocol.__module__ == "__main__":
         spec = save_definition(CLASSES, name, definition_of(name, _main_sources())) if name.isidentifier() else ""
     else:
-        spec = f"{getattr(sys.modules.get(protocol.__module__), '__file__', '')}:{name}"
+        module = protocol.__module__
+        spec = f"{getattr(sys.modules.get(module), '__file__', _loaded_files().get(module, ''))}:{name}"
     is_shipped = protocol.__module__.startswith("consensus_bench.") and "<locals>" not in protocol.__qualname__
     return spec if is_shipped or reproduces(spec, protocol) else ""
 
@@ -88,6 +89,29 @@ def reproduces(spec: str, live: object) -> bool:
         first = _first_imports.setdefault((snapshot.root, snapshot.digest()), module)
         return all(alike(live, getattr(each, name) if name else each) for each in {module, first})
     return False
+
+
+def expire_imports() -> None:
+    """Let a new command import the user's modules again, because they may read a file or the environment.
+
+    A module that the user's program has imported itself stays as it is.
+    """
+    if user_code.pinned_snapshots():  # a command is running
+        return
+    for name in _loaded_files():
+        module = sys.modules.get(name)
+        if type(getattr(module, "__loader__", None)).__module__ == user_code.__name__:
+            del sys.modules[name]
+            parent, _, child = name.rpartition(".")
+            if getattr(sys.modules.get(parent), child, None) is module:
+                delattr(sys.modules[parent], child)
+    _values_digest.cache_clear()
+    _two_imports.cache_clear()
+
+
+def _loaded_files() -> dict[str, str]:
+    """Return the path of each of the user's modules that was ever loaded, by its name."""
+    return {name: source.path for each in user_code.snapshots().values() for name, source in each.sources.items()}
 
 
 def values_digest(spec: str) -> str:

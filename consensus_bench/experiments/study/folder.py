@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 import tomllib
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -16,8 +16,9 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import pinned
 from consensus_bench.experiments.study.parts import Part
+from consensus_bench.experiments.study.repeat import Repeat, discard_repeats
 from consensus_bench.experiments.study.spec import Study, identity_of, more_for_precision, violation, with_seeds
-from consensus_bench.experiments.study.store import table_of, write_results
+from consensus_bench.experiments.study.store import table_of, write_plan, write_results
 from consensus_bench.files.input_records import INDEX, relative_name
 from consensus_bench.files.output import check_output, remove, writing
 from consensus_bench.files.shell import quoted
@@ -91,6 +92,8 @@ class StudyFolder:
         self._workers = workers
         self._inputs: list[str] = []
         """The files that record the input data."""
+        self._keeps_scenario = False
+        self._repeat: Repeat | None = None
         self._started = time.monotonic()
         self._shard_mark = self.path / RUN_FILES / ".sharded"
         """Exists from a shard that runs a user's code until a merge that finds the same values in all runs."""
@@ -105,36 +108,58 @@ class StudyFolder:
         with locked(folder, self._shard), pinned(self._study.sources):
             check_manifest(folder)
             _check_results(self._study, folder)
-            if self._is_whole:
-                _drop_unrepeatable_runs(self._study, folder)
-            study = with_stored_seeds(self._study, folder)
-            _check_folder(study, folder)
-            if self._is_whole and not self._shard_mark.exists():
+            unrepeatable = _unrepeatable_runs(self._study, folder) if self._is_whole else set()
+            study = self._study if unrepeatable else with_stored_seeds(self._study, folder)
+            _check_folder(study, folder, unrepeatable)
+            if self._is_whole and not (unrepeatable or self._shard_mark.exists()):
                 _check_values(study, folder)
-            keeps_scenario = _has_users_scenario(folder, study)
+            self._keeps_scenario = _has_users_scenario(folder, study)
 
             if self._is_whole:
                 _remove_half_written(folder)
-            for key in _runs_to_repeat(study, folder, self._shard):
-                Store(folder / RUN_FILES).file(key).unlink(missing_ok=True)
-            for name in (RUN_FILES, RESULTS):
-                (folder / name).mkdir(exist_ok=True)
-            if not self._is_whole and any(run.values for run in study.runs.values()):
-                self._shard_mark.touch()
-            has_grown = (read_manifest(folder) or {}).get("planned_runs", len(study.runs)) != len(study.runs)
-            if has_grown or {run.key for run in study.shard(*self._shard)} - stored_keys(folder):
-                _drop_outdated(folder, has_grown=has_grown)
-                self._write_manifest(Executed(study))
-            with writing(folder) as stage:
-                study.inputs.write(study.identity(), stage, folder)
-                self._inputs = [file.relative_to(stage).as_posix() for file in stage.rglob("*") if file.is_file()]
-                if not keeps_scenario:
-                    write_tables(stage, {SCENARIO_FILE: study.saved_text()})
-            yield Store(folder / RUN_FILES)
+            outdated = unrepeatable or _runs_to_repeat(study, folder, self._shard)
+            if unrepeatable or not outdated:
+                discard_repeats(folder, self._shard)
+            if outdated and _has_finished(study, folder, self._shard):
+                self._repeat = Repeat(folder, self._shard, outdated)
+                self._repeat.start({run.key for run in study.shard(*self._shard)} & stored_keys(folder))
+            else:
+                for key in outdated:
+                    Store(folder / RUN_FILES).file(key).unlink()
+                self._prepare(study)
+            yield Store(self.working_path / RUN_FILES)
+
+    @property
+    def working_path(self) -> Path:
+        """The folder that gets the runs of this call."""
+        return self._repeat.path if self._repeat else self.path
+
+    def _prepare(self, study: Study) -> None:
+        """Make the folder that of ``study``, and mark it as unfinished if it lacks any run."""
+        folder = self.path
+        for name in (RUN_FILES, RESULTS):
+            (folder / name).mkdir(exist_ok=True)
+        if not self._is_whole and any(run.values for run in study.runs.values()):
+            self._shard_mark.touch()
+        has_grown = (read_manifest(folder) or {}).get("planned_runs", len(study.runs)) != len(study.runs)
+        if has_grown or {run.key for run in study.shard(*self._shard)} - stored_keys(folder):
+            _drop_outdated(folder, has_grown=has_grown)
+            self._write_manifest(Executed(study))
+        with writing(folder) as stage:
+            study.inputs.write(study.identity(), stage, folder)
+            self._inputs = [file.relative_to(stage).as_posix() for file in stage.rglob("*") if file.is_file()]
+            if not self._keeps_scenario:
+                write_tables(stage, {SCENARIO_FILE: study.saved_text()})
 
     def finish(self, results: Executed, lab: Lab) -> None:
-        """Write this shard's table, and the manifest of all shards."""
+        """Write this shard's table, and the manifest of all shards. An unfinished repeat changes neither."""
         study = results.study
+        if self._repeat and lab.is_closed:
+            return
+        if self._repeat:
+            self._repeat.replace_former_runs()
+            self._prepare(study)
+            write_plan(study, self.path)
         remove(self.path, derived_files(self.path))
         write_results(study, self.path, self._shard)
         if names := _names_with_other_values(study, self.path):  # only now, because other shards may have run meanwhile
@@ -185,14 +210,12 @@ def _stored_identity(study: Study) -> dict[str, Any]:
     return msgspec.json.decode(msgspec.json.encode(study.identity()), type=dict[str, Any])
 
 
-def _drop_unrepeatable_runs(study: Study, folder: Path) -> None:
-    """Delete an earlier call's runs of this study if no source describes its code, which may thus have changed."""
+def _unrepeatable_runs(study: Study, folder: Path) -> set[str]:
+    """Return an earlier call's runs of this study if no source describes its code, which may thus have changed."""
     identity = _stored_identity(study)
     earlier = (read_manifest(folder) or {}).get("scenario", {})
     is_unrepeatable = held_in((earlier, identity)) or any(patches_of(study.data.get("protocols", Scenario().protocols)))
-    if is_unrepeatable and not different(earlier, identity):
-        for file in (folder / RUN_FILES).glob("*.msgpack"):
-            file.unlink()
+    return stored_keys(folder) if is_unrepeatable and not different(earlier, identity) else set()
 
 
 def _drop_outdated(folder: Path, *, has_grown: bool) -> None:
@@ -254,8 +277,8 @@ def _earlier_folder(study: Study, shard: tuple[int, int]) -> Path | None:
     return None
 
 
-def _check_folder(study: Study, folder: Path) -> None:
-    """Raise ``ConfigError`` if the folder holds anything but this study or a subset of its runs."""
+def _check_folder(study: Study, folder: Path, outdated: Collection[str] = ()) -> None:
+    """Raise ``ConfigError`` if the folder holds anything but this study, some of its runs, and ``outdated`` ones."""
     manifest = read_manifest(folder)
     check_output(folder, MANIFEST, POOLED_FILE, INDEX, *STUDY_FILES)
     if (folder / FOLDER).exists() or (manifest is not None and manifest.get("kind") != KIND):
@@ -269,7 +292,7 @@ def _check_folder(study: Study, folder: Path) -> None:
         raise ConfigError(f"out '{folder}': contains unrelated files; choose another folder or move {name}")
     if manifest is None and not stored_keys(folder):  # otherwise, each table is made anew from the runs
         check_output(folder, f"{RESULTS}/*.parquet")
-    others = len(stored_keys(folder) - study.runs.keys() - _of_further_seeds(study, folder))
+    others = len(stored_keys(folder).difference(study.runs, outdated, _of_further_seeds(study, folder)))
     if others and manifest and other_release(manifest):
         raise ConfigError(f"out '{folder}': holds runs that cannot be reused; {how_to_finish(folder)}")
     if others:

@@ -11,10 +11,11 @@ from blank_figures import skip_panels, skip_reports
 from matplotlib.figure import Figure
 
 import consensus_bench as cb
-from consensus_bench.contract import ConfigError
+from consensus_bench.contract import ConfigError, ns
 from consensus_bench.files.known_files import CHECKSUMS
 from consensus_bench.files.output import writing
 from consensus_bench.lab.output_folder import Interrupted
+from consensus_bench.protocols.raft import Raft
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
@@ -240,16 +241,53 @@ def test_a_study_reuses_a_users_runs_to_resume_to_grow_and_to_merge():
 
 
 @pytest.mark.slow
-def test_an_interrupted_repeat_keeps_the_former_result_and_resumes():
-    COMMANDS["compare"](out="out", runs=2, **OWN)
+@pytest.mark.parametrize("kind", ["compare", "study"])
+def test_an_interrupted_repeat_keeps_the_former_result_and_resumes(kind):
+    COMMANDS[kind](out="out", runs=2, **OWN)
+    before = files()
     write_delay(30)
     with pytest.raises(Interrupted):
-        COMMANDS["compare"](out="out", runs=2, progress=stop_after_first_run, **OWN)
-    assert means_ms(cb.load("out")) == [15]
+        COMMANDS[kind](out="out", runs=2, progress=stop_after_first_run, **OWN)
+    assert files().items() >= before.items()
+    assert {*means_ms(cb.load("out"))} == {15}
 
     counts = []
-    resumed = COMMANDS["compare"](out="out", runs=2, progress=lambda count, *_: counts.append(count), **OWN)
-    assert (counts, means_ms(resumed)) == ([1, 2], [40])
+    resumed = COMMANDS[kind](out="out", runs=2, progress=lambda count, *_: counts.append(count), **OWN)
+    assert (counts, {*means_ms(resumed)}, files().keys()) == ([1, 2], {40}, before.keys())
+
+
+@pytest.mark.slow
+def test_an_interrupted_repeat_keeps_the_study_of_a_class_without_a_source():
+    def study(delay_ms, **more):
+        class Local(Raft):
+            def on_request(self, ctx, command):
+                ctx.set_timer(("held", command), ns(delay_ms))
+
+            def on_timer(self, ctx, name):
+                super().on_request(ctx, name[1]) if name[0] == "held" else super().on_timer(ctx, name)
+
+        return COMMANDS["study"](out="out", runs=2, protocols=[Local], **more)
+
+    study(5)
+    before = files()
+    with pytest.raises(Interrupted):
+        study(30, progress=stop_after_first_run)
+    assert files().items() >= before.items()
+    assert ({*means_ms(study(20))}, len(files())) == ({30}, len(before))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("reader", ["mine.py", "delays.py"])
+@pytest.mark.parametrize(("kind", "out"), [("compare", "out"), ("study", None)])
+def test_a_file_that_is_read_at_import_is_read_for_each_command(kind, out, reader, monkeypatch):
+    reading = 'from pathlib import Path\nDELAY_MS = int(Path("delay.txt").read_text())\n'
+    code = DELAYED.replace('int(Path("delay.txt").read_text())', "DELAY_MS")
+    Path("delays.py").write_text(reading)
+    Path("mine.py").write_text((reading if reader == "mine.py" else "from delays import DELAY_MS\n") + code)
+    monkeypatch.syspath_prepend(Path.cwd())
+    for delay_ms in (5, 30):
+        write_delay(delay_ms)
+        assert means_ms(COMMANDS[kind](out=out, **OWN)) == [10 + delay_ms]
 
 
 # Limits.
