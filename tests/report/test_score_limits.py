@@ -81,3 +81,15 @@ def test_the_average_user_of_a_backlog_that_never_ends_is_drawn_as_infinite(tmp_
     assert found.scores.iloc[:, 0].tolist() == [700, 39_000]
     assert consensus_bench.plot(tmp_path).points["average_downtime_p50_ms"].tolist() == [700, math.inf]
     assert verdict(found, "average_downtime_p50_ms", 50_000) == ("inconclusive", 39_000)
+
+
+@pytest.mark.slow
+def test_a_study_marks_the_average_user_as_a_lower_bound_if_some_users_stay_down(tmp_path):
+    rows = [
+        (x, "raft", 1, site, 0, 500.0, 500.0, 500.0, 500.0, 0, 0, average_ms, down, 17_000.0)
+        for x, average_ms, down in ((1, 700.0, 0.0), (2, 6000.0, 0.33))
+        for site in ("a", "ALL")
+    ]
+    found = study(tmp_path, "failover", f"{COLUMNS} average_downtime_ms down_at_end_share observed_ms", rows)
+    for axes in (found.plot(), consensus_bench.plot(tmp_path).figure().axes[0]):
+        assert [(each.get_text(), each.xy) for each in axes.texts] == [("≥", (2, 6000))]

@@ -204,6 +204,12 @@ def crash_phase_rows(run: ComparisonFolder) -> list[Row]:
     return phase_rows(_surviving_trials(run), run.recorded, _time(run)) if _rows(run) else []
 
 
+def crash_phase_name(run: ComparisonFolder) -> str:
+    """Say what ``crash_phase_rows`` divide, because it is not the average user's downtime."""
+    time = "longest wait" if has_several_groups(run.recorded) else "downtime"
+    return next((f"{time} {_NAMES[column][2]}" for column in _rows(run)), time)
+
+
 @remembered
 def _rows(run: ComparisonFolder) -> dict[str, Row]:
     """Return a row for each column of the scorecard that has trials, the surviving sites first."""

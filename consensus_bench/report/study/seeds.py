@@ -11,13 +11,16 @@ from consensus_bench.folder.study import FAULT_LATENCIES
 class Seeds(dict[int, float]):
     """The values of single runs by seed. ``pooled`` is that of all their operations together, if it is known.
 
-    No value below ``floor`` is possible.
+    No value below ``floor`` is possible. With ``is_least``, the value for them all is only a lower bound.
     """
 
-    def __init__(self, by_seed: Mapping[int, float], pooled: float | None, floor: float = 0.0) -> None:
+    def __init__(
+        self, by_seed: Mapping[int, float], pooled: float | None, floor: float = 0.0, *, is_least: bool = False
+    ) -> None:
         super().__init__(by_seed)
         self.pooled = pooled
         self.floor = floor
+        self.is_least = is_least
 
 
 def uses_medians(column: str, outages: bool) -> bool:
@@ -32,6 +35,11 @@ def uses_medians(column: str, outages: bool) -> bool:
 def floor_of(runs: Mapping[int, float]) -> float:
     """Return the lowest possible value."""
     return runs.floor if isinstance(runs, Seeds) else 0.0
+
+
+def is_lower_bound(runs: Mapping[int, float]) -> bool:
+    """Whether the true value may lie any distance above that of the ``runs``."""
+    return isinstance(runs, Seeds) and runs.is_least
 
 
 def pooled_of(runs: Mapping[int, float]) -> float | None:

@@ -4,7 +4,7 @@ from math import inf, nan
 
 import pandas as pd
 import pytest
-from fault_rows import cells, crashes, scores_of, topic_of, verdict_of
+from fault_rows import OBSERVED_MS, cells, crashes, scores_of, topic_of, verdict_of
 
 from consensus_bench.report.ranking import duel
 
@@ -63,6 +63,21 @@ def test_a_backlog_has_no_finite_downtime_and_makes_the_average_a_lower_bound():
     scores = scores_of(stormed)
     assert [scores[f"{name}_p50_ms"]["a"] for name in ("downtime", "total_downtime")] == [inf, inf]
     assert cells(topic_of(stormed))["the average user"] == ["≥ 17 / ≥ 17"]
+
+
+@pytest.mark.parametrize(("state", "share"), [("backlogged", 0.9), ("recovered", 0.01)])
+def test_late_requests_count_for_the_share_of_time_down_of_a_backlog(state, share):
+    columns = {"average_downtime_ms": 0.9 * OBSERVED_MS, "total_downtime_ms": 400, "outages": 2, "down_share": 0.01}
+    trials = crashes("a", [190] * 3, end_state=state, served_ops=364, offered_ops=440, **columns)
+    assert scores_of(trials)["down_share_p50"] == {"a": pytest.approx(share)}
+
+
+@pytest.mark.parametrize("other_ms", [0, inf])
+def test_the_headline_counts_the_backlogged_trials_once(other_ms):
+    states = ["backlogged", *["recovered"] * 5]
+    trials = crashes("a", [190, other_ms, 0, 0, 0, 0], end_state=states, served_ops=364, offered_ops=440)
+    text = verdict_of(topic_of(trials))["text"]
+    assert (text.count("1 of 6"), "no recovery in 2 of 6" in text) == (1, other_ms == inf)
 
 
 def at_two_sites(name, surviving_ms, faulty_ms):

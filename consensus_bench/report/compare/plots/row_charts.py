@@ -15,8 +15,7 @@ from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.drawing.row_chart import RowChart, too_few_trials
 from consensus_bench.report.common.drawing.style import NOT_MEASURED
 from consensus_bench.report.common.places import Places
-from consensus_bench.report.common.setup.groups import has_several_groups
-from consensus_bench.report.compare.failover import crash_phase_rows, failover_topic
+from consensus_bench.report.compare.failover import crash_phase_name, crash_phase_rows, failover_topic
 from consensus_bench.report.compare.latency import tail_rows, workload_rows
 from consensus_bench.report.compare.plots.distributions import response_time
 from consensus_bench.report.compare.runs import infinite_label
@@ -107,12 +106,8 @@ def failover(run: ComparisonFolder) -> RowChart:
 
 
 def downtime_by_phase(run: ComparisonFolder) -> RowChart:
-    """Show the parts of the median and the p95 of the first downtime."""
-    return RowChart(crash_phase_rows(run), f"{_outage(run)}, s", run.protocols, why_missing=too_few_trials)
-
-
-def _outage(run: ComparisonFolder) -> str:
-    return "longest wait" if has_several_groups(run.recorded) else "downtime"
+    """Show the parts of the median and the p95 of the surviving sites."""
+    return RowChart(crash_phase_rows(run), f"{crash_phase_name(run)}, s", run.protocols, why_missing=too_few_trials)
 
 
 # Parts of the latency
