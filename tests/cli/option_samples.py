@@ -103,6 +103,7 @@ SHARED: dict[str, list[Sample]] = {
     "--runs": ["1", "2"],
     "--seed": [None, "7"],
     "--precision": [None, "100%"],
+    "--most-runs": [None, "3"],
     "--duration": ["1.2"],
     "--warmup": ["0", "0.2"],
     "--jitter": [None, "none"],
@@ -267,7 +268,7 @@ MODES = {
             "--limit": [None, "max_throughput_ops=100"],
             "--conflict-levels": ["0,100"],
         },
-        rejects="--rate --nemesis --precision --conflict-levels --no-sweeps --process",
+        rejects="--rate --nemesis --precision --most-runs --conflict-levels --no-sweeps --process",
     ),
     "run": Mode(
         "run",
@@ -289,13 +290,13 @@ MODES = {
             "--fault": [None, ("pause-leader", "crash-site:eu-west-1")],
             "--limit": [None, "unavailable_ms=100"],
         },
-        rejects=f"{SWEEPS} --no-sweeps --nemesis --precision --process",
+        rejects=f"{SWEEPS} --no-sweeps --nemesis --precision --most-runs --process",
         conflicts=(NO_LEASE, "--witnesses --reroute"),  # the witness leaves its site without clients
     ),
     "study": Mode(
         "study",
         STUDY | {"--kind": [None], "--vary": ["retry_ms=400,800", "jitter=none,lognormal:0.2"]},
-        rejects=f"{SWEEPS} --no-sweeps",
+        rejects=f"{SWEEPS} --no-sweeps --most-runs",
         conflicts=("--shard --precision", NO_LEASE),
     ),
     "study-failover": Mode(
@@ -308,7 +309,7 @@ MODES = {
             "--vary": ["at=0.4,0.6", ("at=0.5", "fault=crash-leader;disk-stall-leader")],
             "--limit": [None, "unavailable_ms=100"],
         },
-        rejects=f"{SWEEPS} --no-sweeps --nemesis --precision --process",
+        rejects=f"{SWEEPS} --no-sweeps --nemesis --precision --most-runs --process",
         conflicts=(NO_LEASE,),
     ),
     "study-elections": Mode(
@@ -319,7 +320,7 @@ MODES = {
             "--protocols": ["raft", "raft,multi-paxos"],
             "--vary": [("trials=3", "election_timeout=300,600;400,800"), "trials=1,3"],
         },
-        rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
+        rejects=f"{SWEEPS} --no-sweeps --nemesis --most-runs scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --process --route --read-by --witnesses --learners "
         "--preferred-leaders --zipf-constant --locality --least-samples",
@@ -452,7 +453,7 @@ MODES = {
             "--fault": ["crash-leader", "pause-leader"],
             "--limit": [None, "unavailable_ms=100"],
         },
-        rejects=f"{SWEEPS} --nemesis --precision",
+        rejects=f"{SWEEPS} --nemesis --precision --most-runs",
         conflicts=(NO_LEASE,),
     ),
     "list": Mode("list"),
