@@ -50,9 +50,9 @@ def of_seeds(
     return Estimate(value, min(low, value), max(high, value), by_seed, is_rough, interval=(found.low, found.high))
 
 
-def mean_of_trials(by_seed: Mapping[int, float], pooled: float | None = None) -> Estimate:
+def mean_of_trials(by_seed: Mapping[int, float], pooled: float | None = None, floor: float = 0.0) -> Estimate:
     """Like ``of_seeds``, with Student's interval for any number of trials, as in the paired test that ranks them."""
-    floor = -math.inf if any(value < 0 for value in by_seed.values()) else 0.0
+    floor = -math.inf if any(value < 0 for value in by_seed.values()) else floor
     return of_seeds(by_seed, pooled, is_steady=False, floor=floor, bounds=student_interval)
 
 
