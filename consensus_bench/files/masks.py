@@ -21,16 +21,21 @@ def masked(directory: str) -> str:
     return "/".join(part if _NAMELESS.fullmatch(part) else _mask(part) for part in directory.split("/"))
 
 
+def has_masks(name: str) -> bool:
+    """Whether a directory in the file's ``name`` is masked."""
+    return any(map(_MASK.fullmatch, name.split("/")[:-1]))
+
+
 def unmasked(name: str, start: Path = Path()) -> str:
     """Restore the directories of a file's ``name``, which leads from ``start``. It stays unless exactly one way fits.
 
     It may be part of a setting, as in ``exec:PATH``, ``PATH:Class`` or ``PATH#member``.
     """
     path = _KIND_OF_HOST.sub("", name)
-    *directories, last = path.split("/")
-    if not any(map(_MASK.fullmatch, directories)):
+    if not has_masks(path):
         return name
 
+    *directories, last = path.split("/")
     ways = [""]
     for part in directories:
         ways = [f"{way}{each}/" for way in ways for each in _fitting(start / way, part)]

@@ -26,12 +26,10 @@ from consensus_bench.inputs.latency.loading import load_topology, topology_names
 from consensus_bench.inputs.latency.records import table_values
 from consensus_bench.inputs.workloads.records import write_trace
 from consensus_bench.inputs.workloads.sources import is_workload_file, layout_of, trace_of, ycsb_values
-from consensus_bench.scenario.conditions import may_move_replicas
 from consensus_bench.scenario.input_names import Input, inputs_in
 from consensus_bench.scenario.profile_tables import file_values, is_profile_file
-from consensus_bench.scenario.resolve import Setup, topology_of
+from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.saved_inputs import checksum, still_read
-from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.workload import Workload
 from consensus_bench.topology.deployment import resolve_sites
 from consensus_bench.topology.table_format import TableFormat
@@ -61,8 +59,7 @@ class UsedInputs(msgspec.Struct):
             self._use(setup.get("topology", ""), TableFormat.of(setup.get("table")), setup.get("sites", ()))
             return
         scenario = setup.scenario
-        is_searched = scenario.command == Scenario.command and may_move_replicas(setup)
-        self._use(scenario.topology, scenario.table, (topology_of(scenario) if is_searched else setup.topology).sites)
+        self._use(scenario.topology, scenario.table, setup.topology.sites)
         if setup.replay is None:
             self._ycsb[scenario.workload.name, scenario.workload.records] = None
             return

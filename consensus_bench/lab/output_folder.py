@@ -18,6 +18,7 @@ from contextvars import ContextVar
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 import msgspec
@@ -101,10 +102,21 @@ Experiment: TypeAlias = Callable[[Setup, Lab], Results | None]
 
 
 def run_scenario(
-    experiment: Experiment, setup: Setup, files: Sequence[str], progress: Progress = silent, notify: Notify = None
+    experiment: Experiment,
+    setup: Setup,
+    files: Sequence[str],
+    progress: Progress = silent,
+    notify: Notify = None,
+    elsewhere: Iterable[Setup] = (),
 ) -> RunOutcome:
-    """Run or resume ``experiment`` in the scenario's folder, which may get the ``files``."""
+    """Run or resume ``experiment`` in the scenario's folder, which may get the ``files``.
+
+    ``elsewhere`` are the setups of those runs that use other sites of the user's latency table.
+    """
     scenario = setup.scenario
+    inputs = UsedInputs.of(setup)
+    for each in elsewhere:
+        inputs.add(each)
     warn_of(ignored_settings(setup).values())
     warn_of_database(setup)
 
@@ -116,7 +128,7 @@ def run_scenario(
         scenario.out,
         files,
         saved=saved,
-        record_inputs=partial(UsedInputs.of(setup).write, scenario.identity()),
+        record_inputs=partial(inputs.write, scenario.identity()),
         specs=specs_of(setup),
         sizing_limits=scenario.limits if raised_by_limits(scenario) else (),
     )
@@ -283,7 +295,12 @@ class OutputFolder:
         return claim is not None and claim.code == own.code and not different(claim.scenario, own.scenario)
 
     def is_complete(self) -> bool:
-        return not self._has_foreign_code and self._has_all_results()
+        if self._has_foreign_code or not self._has_all_results():
+            return False
+        with TemporaryDirectory() as stage:  # the hash of the code lacks the sites that a search has chosen
+            self._record_inputs(Path(stage), self.path)
+            check_same_data(self.path, Path(stage))
+        return True
 
     def _has_all_results(self) -> bool:
         check_manifest(self.path)

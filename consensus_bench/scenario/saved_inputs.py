@@ -17,7 +17,7 @@ from consensus_bench.files.input_records import (
     record_of,
     relative,
 )
-from consensus_bench.files.masks import unmasked
+from consensus_bench.files.masks import has_masks, unmasked
 from consensus_bench.files.reading import is_held, opened
 from consensus_bench.inputs.latency.loading import load_topology, table_files, topology_names
 from consensus_bench.inputs.notices import note_reading, warn_once
@@ -48,6 +48,8 @@ def with_saved_inputs(settings: Mapping[str, Any], folder: Path, *, as_simulated
             if not is_frame_file(each.given):
                 note_reading(each.given, f"is missing or has changed, so its values come from {folder / INDEX}")
             return at_place(folder / INDEX, each.given)
+        if has_masks(each.name):
+            return _by_name(each, folder)
         return copy_of(each.name, relative(folder)) or each.name
 
     found = {**settings, **replaced(still_read(settings), located)}
@@ -56,6 +58,16 @@ def with_saved_inputs(settings: Mapping[str, Any], folder: Path, *, as_simulated
     elif "workload" in found:
         found["workload"] = _with_former_columns(found["workload"], folder)
     return found
+
+
+def _by_name(each: Input, folder: Path) -> str:
+    """Look for a file whose masked directories lead nowhere: beside the scenario, and in the working directory."""
+    found = _original(each, Record(), folder)
+    if not found.exists:
+        warn_once(
+            f"{each.given} is no longer where its run found it; put it into the working directory, or give its path"
+        )
+    return found.name
 
 
 def _with_former_columns(workload: Any, folder: Path) -> Any:

@@ -141,6 +141,43 @@ def test_a_plan_writes_no_secret_and_its_scenario_runs(form, private, written):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
+def test_a_comparison_with_sweeps_records_only_the_sites_that_it_chose(private, written):
+    def compare(rtt_ms):
+        nearer = "".join(f"{site},ash,{rtt_ms},\n" for site in SITES) + "SECRET-site,ash,7654,\n"
+        (private / "pings.csv").write_text(PINGS + nearer)
+        settings = {"sites": SITES, "client_sites": ["elm"], "profile": {"receive_us": 15000}, "conflict_levels": "off"}
+        return cb.compare(**SHORT | settings, topology=private / "pings.csv", duration=2, rate=2, out="run")
+
+    def best_sites(result):
+        rows = pd.read_csv(result.folder / "workloads.csv").query("workload == 'best_sites' and seed == 'ALL'")
+        return rows.filter(regex=r"^site_\d|^mean_ms").to_numpy().tolist()
+
+    first = best_sites(compare(20))
+    assert "ash" in first[0] and compare(20).reused
+    with pytest.raises(ConfigError, match=r"the data in pings\.csv have changed"):
+        compare(21)
+
+    shutil.rmtree(private)
+    assert best_sites(cb.compare("run/scenario.toml", jobs=1, out="again")) == first
+    assert files_with("SECRET", written) == []
+
+
+@pytest.mark.slow
+def test_a_scenario_finds_moved_code_by_its_name(private, written):
+    settings = {"protocols": [f"{private}/private.py:Mine"], "duration": 2, "rate": 20, "no_sweeps": True}
+    cb.compare(**SHORT | settings, out="run")
+    shutil.copy("run/scenario.toml", "alone.toml")
+    shutil.rmtree(private)
+    for scenario in ("run/scenario.toml", "alone.toml"):
+        with pytest.raises(ConfigError, match=r"there is no file private\.py"):
+            cb.compare(scenario, jobs=1)
+
+    Path("private.py").write_text(CODE)
+    assert cb.compare("alone.toml", jobs=1).ok
+
+
+@pytest.mark.slow
 def test_the_command_of_a_violation_runs(private, written):
     settings = {"topology": private / "pings.csv", "sites": SITES, "duration": 2, "no_sweeps": True}
     [violation] = cb.compare(**SHORT | {"protocols": [f"{private}/private.py:Failing"]}, **settings).violations
