@@ -65,7 +65,14 @@ def _has_same_values(earlier: Record, record: Record, folder: Path, stage: Path)
     names = [each.values["requests"] for each in record.readings if "requests" in each.values]
     requests = [Path(INDEX).with_name(name) for name in names]
     has_same_requests = all(matches(folder / file, [sha256_of(stage / file)]) for file in requests)
-    return bool(record.readings) and earlier.readings == record.readings and has_same_requests
+    return bool(record.readings) and [*_simulated(earlier)] == [*_simulated(record)] and has_same_requests
+
+
+def _simulated(record: Record) -> Iterator[tuple[dict[str, str], Any]]:
+    """Of a latency table, only the times count, because its description also covers the unused sites."""
+    for each in record.readings:
+        times = [each.values.get(key) for key in ("sites", "columns", "ms")]
+        yield each.options, times if "ms" in each.values else each.values
 
 
 def _trace_checksum(each: Input, manifest: Mapping[str, Any]) -> str:

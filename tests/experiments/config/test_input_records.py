@@ -11,6 +11,7 @@ import pandas as pd
 import pytest
 from blank_figures import skip_rendering, skip_reports
 from click.testing import CliRunner
+from edited_folders import without_checksums
 from written_text import files_with
 
 import consensus_bench as cb
@@ -271,7 +272,7 @@ def test_a_repeat_reads_and_names_a_changed_file(command, caplog):
         "workload.content (in/log.csv, request 3)": ("put key 2 at 80 ms", "get key 2 at 80 ms"),
     }
 
-    shutil.rmtree("march/tables")
+    shutil.rmtree(without_checksums(Path("march")) / "tables")
     found = cb.diff("march", "april").settings
     assert found["topology.content (in/pings.csv, ms from elm to fir)"] == (30, 90)
     assert "workload.content (in/log.csv, SHA-256)" in found or command == "study"
