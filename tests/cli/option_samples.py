@@ -320,9 +320,9 @@ MODES = {
             "--protocols": ["raft", "raft,multi-paxos"],
             "--vary": [("trials=3", "election_timeout=300,600;400,800"), "trials=1,3"],
         },
-        rejects=f"{SWEEPS} --no-sweeps --nemesis --most-runs scenario --client-sites --leader --workload --clients --rate "
+        rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --size --duration --warmup --jitter --profile --local-rtt "
-        "--client-timeout --fault --precision --process --route --read-by --witnesses --learners "
+        "--client-timeout --fault --precision --most-runs --process --route --read-by --witnesses --learners "
         "--preferred-leaders --zipf-constant --locality --least-samples",
     ),
     "elections": Mode(
