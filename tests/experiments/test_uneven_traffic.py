@@ -11,6 +11,7 @@ from typing import Any
 
 import numpy as np
 import pytest
+from edited_folders import without_checksums
 from pytest import approx
 
 import consensus_bench
@@ -251,7 +252,7 @@ def test_diff_does_not_take_the_correction_for_a_regression(
     settings = {**UNEVEN, "protocols": ["mencius"], "rate": rate, "duration": 2, "runs": 1, "no_sweeps": True}
     before = consensus_bench.compare(**settings, workload={"equal_loads": True}, out=tmp_path / "before")
     after = consensus_bench.compare(**settings, out=tmp_path / "after")
-    file = before.folder / "manifest.json"
+    file = without_checksums(before.folder) / "manifest.json"
     manifest = json.loads(file.read_bytes())
     manifest["code"]["version"] = release
     manifest["format"] = 1

@@ -37,7 +37,12 @@ COMMANDS = {
 """``live`` is left out, because no two of its runs give the same numbers."""
 ENDINGS = {"finished": None, "interrupted": KeyboardInterrupt, "killed": SystemExit}
 WITH_STORE = ("compare", "failover", "throughput", "study", "shard", "soak", "reproduce")
-FOLDERS = [(kind, ending) for kind in COMMANDS for ending in ENDINGS if kind in WITH_STORE or ending == "finished"]
+FOLDERS = [
+    pytest.param(kind, ending, marks=[pytest.mark.interpreted] if kind == "soak" else [])
+    for kind in COMMANDS
+    for ending in ENDINGS
+    if kind in WITH_STORE or ending == "finished"
+]
 EXPERIMENT = Path(__file__).parents[3] / "docs/examples/experiment.toml"
 
 
