@@ -19,17 +19,35 @@ _BURST_VALUES: Final = 16
 """At 85 % of a link's capacity, random arrivals queue more values for only a hundredth of the time."""
 _WINDOW_MS: Final = 400.0
 """A full link delivers only once per round trip."""
+_SLOW_VALUE_MS: Final = 20
+"""If a link takes longer for one value, a burst of them outlasts a default timeout."""
+_ALWAYS_SMALL_BYTES: Final = 2 << 10
+"""Smaller values take that long only below 1 Mb/s, as under heavy packet loss, where a wait delays their repair."""
 
 
-def is_large(command: Command) -> bool:
+def _slowest_rate(ctx: Context) -> int:
+    """Return the bytes per second of the slowest link or the NIC, or 0 if they are unlimited."""
+    link_rate: int = ctx.link_rate
+    nic_rate: int = ctx.nic_rate
+    return min(link_rate, nic_rate) if link_rate and nic_rate else link_rate or nic_rate
+
+
+def small_bytes(ctx: Context) -> int:
+    """Return the size, with its header, above which a command is large. It is lower on slow links."""
+    rate = _slowest_rate(ctx)
+    return max(_ALWAYS_SMALL_BYTES, min(PROBE_BYTES, rate * _SLOW_VALUE_MS // 1000)) if rate else PROBE_BYTES
+
+
+def is_large(ctx: Context, command: Command) -> bool:
     """Return whether a needless copy of ``command`` costs more than waiting for it."""
-    return HEADER_BYTES + command.size > PROBE_BYTES
+    size = HEADER_BYTES + command.size
+    return size > _ALWAYS_SMALL_BYTES and size > small_bytes(ctx)
 
 
 def burst_ms(ctx: Context, size: int) -> float:
     """Return for how long a burst of values of ``size`` bytes may hold up a message in a queue that is not visible."""
-    rates = [rate for rate in (ctx.link_rate, ctx.nic_rate) if rate]
-    queued_ms = 1000 * _BURST_VALUES * size / min(rates) if rates else 0.0
+    rate = _slowest_rate(ctx)
+    queued_ms = 1000 * _BURST_VALUES * size / rate if rate else 0.0
     return min(_WINDOW_MS + queued_ms, _LONGEST_MS)
 
 
@@ -38,7 +56,7 @@ def resend_delay_ms(ctx: Context, command: Command, peers: Iterable[int]) -> flo
 
     The request has waited in the queues to them, which may then have been twice as long as now.
     """
-    load = ctx.load() if is_large(command) else None
+    load = ctx.load() if is_large(ctx, command) else None
     if load is None:
         return 0.0
     return min(2 * max([load.queued_ns[peer] for peer in peers], default=0) / 1e6, _LONGEST_MS)

@@ -16,12 +16,11 @@ from consensus_bench.contract import Context, State
 from consensus_bench.protocols.common.flow_control import (
     CHUNK_BYTES,
     HEADER_BYTES,
-    PROBE_BYTES,
     chunk_bytes,
     command_bytes,
     link_filling_chunk_bytes,
 )
-from consensus_bench.protocols.common.queued_values import burst_ms
+from consensus_bench.protocols.common.queued_values import burst_ms, small_bytes
 from consensus_bench.protocols.epaxos.messages import Committed, Fetch
 from consensus_bench.protocols.epaxos.recovery_queue import largest_recent_bytes
 from consensus_bench.protocols.epaxos.streams import Streams
@@ -55,7 +54,7 @@ def _may_be_queued(epaxos: EPaxosCore, ctx: Context, row: int, number: int, tick
     if not is_awaited:
         return False
     size = largest_recent_bytes(epaxos)
-    return size > PROBE_BYTES and ticks * epaxos.options.heartbeat_ms < burst_ms(ctx, size)
+    return size > small_bytes(ctx) and ticks * epaxos.options.heartbeat_ms < burst_ms(ctx, size)
 
 
 class CatchUp(State):

@@ -344,7 +344,7 @@ class EPaxosCore(Replica):
         ctx.broadcast(recipients, proposal)
         if self.options.thrifty:
             self._add_recipients(proposal.instance, 1, self.targets)
-        elif is_large(proposal.command):
+        elif is_large(ctx, proposal.command):
             self._add_recipients(proposal.instance, 1, recipients)
 
     def _add_recipients(self, first: InstanceId, count: int, peers: Sequence[int]) -> None:

@@ -350,7 +350,7 @@ class EPaxos(EPaxosCore):
             have_payload, others = split(self, self.others, decision.instance)
             short = CommitShort(decision.instance, decision.deps, decision.seq)
             recipients = ctx.keeping_up(have_payload, short)
-            if is_large(decision.command):  # a lagging peer that has the value would otherwise fetch it again
+            if is_large(ctx, decision.command):  # a lagging peer that has the value would otherwise fetch it again
                 holders = self._sent_to.get(decision.instance, 0)
                 recipients = tuple([r for r in have_payload if r in recipients or holders >> r & 1])
             broadcast(recipients, short)

@@ -7,10 +7,11 @@ from collections import Counter
 import pytest
 from fault_worlds import loaded
 from loaded_runs import latencies_ms
+from msgspec.structs import replace
 from worlds import MS, geography
 
 from consensus_bench.contract import Command, Context, Load
-from consensus_bench.protocols.common.queued_values import Replies, burst_ms, resend_delay_ms
+from consensus_bench.protocols.common.queued_values import Replies, burst_ms, is_large, resend_delay_ms
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.simulation.workload import Workload
 
@@ -45,6 +46,24 @@ def test_only_a_large_value_in_a_queue_extends_a_timeout_and_only_so_far(queue_m
     assert resend_delay_ms(Queued(queue_ms), command, peers) == delay_ms
 
 
+@pytest.mark.parametrize(
+    ("link_rate", "nic_rate", "size_kb", "expected"),
+    [
+        (0, 0, 15, False),
+        (0, 0, 16, True),
+        (10**6, 10**8, 15, False),  # 15 ms
+        (250_000, 10**8, 15, True),  # 62 ms
+        (10**8, 250_000, 15, True),
+        (250_000, 0, 4, False),  # 17 ms
+        (1000, 0, 1, False),
+    ],
+)
+def test_a_slow_network_makes_smaller_values_large(link_rate, nic_rate, size_kb, expected):
+    ctx = Context()
+    ctx.link_rate, ctx.nic_rate = link_rate, nic_rate
+    assert is_large(ctx, replace(SMALL, size=size_kb * KB)) == expected
+
+
 @pytest.mark.parametrize(("link_rate", "size", "expected_ms"), [(0, 10**6, 400), (16e6, 10**6, 1400), (1, 10**6, 3000)])
 def test_the_wait_for_a_burst_follows_the_link_and_is_bounded(link_rate, size, expected_ms):
     ctx = Context()
@@ -72,6 +91,27 @@ def test_bursts_below_the_capacity_of_the_links_cost_hardly_any_further_copies(p
     sent = sum(machine.context.counters().sent_bytes for machine in world.machines)
     assert 2 <= sent / (len(latencies) * size) < 2.06
     assert sorted(latencies)[len(latencies) // 2] < 1000
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", LEADERLESS)
+def test_bursts_of_smaller_values_do_not_overload_a_slow_link(protocol):
+    workload = Workload(rate=0.85 * 3 * 62_500 / (15 * KB + 300), size=15 * KB)  # with headers
+    profile = replace(find_profile("m5-large"), link_mbps=0.5)
+    settings = {"duration_s": 60.0, "client_timeout_ms": 60_000.0}
+    world = loaded(protocol, geography=geography(FAR), workload=workload, profile=profile, **settings)
+    latencies = latencies_ms(world)
+    assert sum(machine.context.counters().sent_bytes for machine in world.machines) < 2.5 * len(latencies) * 15 * KB
+    assert max(latencies) < 10_000
+
+
+@pytest.mark.slow
+def test_mencius_waits_once_for_all_the_decisions_that_a_peer_has_reported():
+    """The healthy link from the third replica carries the values that the other drops."""
+    worlds = [
+        far_world("mencius", 1024 * KB, 0.5, ["dropping-link:p1|p2@1+8,rate=0.5"], seed=seed) for seed in (1, 2, 3)
+    ]
+    assert sum(latencies_ms(world).mean() for world in worlds) / len(worlds) < 750  # 980 with a wait for each
 
 
 @pytest.mark.slow
