@@ -7,8 +7,6 @@ rates relative to it are comparable.
 Usage: ``python -m benchmarks [--quick] [--json FILE] [CASE...]``.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import statistics

@@ -1,7 +1,5 @@
 """The benchmark cases, shared by the timing and instruction-count benchmarks."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

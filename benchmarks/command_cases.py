@@ -1,7 +1,5 @@
 """The commands and Python calls that ``benchmarks.commands`` times, with their targets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 

@@ -5,8 +5,6 @@ its largest process. The checkouts take turns to go first. Their bytecode is com
 Build both compiled engines with the same `OPTIMIZE`, which matters more than any change of the code.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import os

@@ -4,8 +4,6 @@ In each round, every engine runs a case from this checkout's cases.py in a fresh
 of medians over the rounds. Ratios are computed within each round before the median is taken.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import subprocess

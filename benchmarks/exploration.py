@@ -4,8 +4,6 @@
 Memory is the growth of the peak resident set. Usage: ``python -m benchmarks.exploration``.
 """
 
-from __future__ import annotations
-
 import resource
 import time
 from typing import Any

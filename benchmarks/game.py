@@ -4,8 +4,6 @@ An answer replays the whole game, so its cost grows with the number of moves. Th
 if the median answer at 200 moves takes 200 ms or more.
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 import time

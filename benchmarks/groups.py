@@ -5,8 +5,6 @@ python -m benchmarks.groups scale     CPU time and memory from 50 to 500 groups,
 python -m benchmarks.groups faults    200 verified runs with random faults; needs a checkout
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import sys

@@ -3,8 +3,6 @@
 Usage: ``python -m benchmarks.history [OPERATIONS]``. The default is a million operations by 50 clients on 1,000 keys.
 """
 
-from __future__ import annotations
-
 import json
 import resource
 import sys

@@ -4,8 +4,6 @@
 start-up. The ratio divides bare SimPy's instructions per event by the case's instructions per message.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Measures a long run's peak memory: ``python -m benchmarks.memory CASE [OPERATIONS]`` (default: a million)."""
 
-from __future__ import annotations
-
 import resource
 import sys
 

@@ -4,8 +4,6 @@
 totals. The counts are deterministic. Scenarios are not simulated, and a mutant gets only the options that it needs.
 """
 
-from __future__ import annotations
-
 import importlib
 import sys
 from collections.abc import Collection, Iterable

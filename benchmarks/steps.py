@@ -3,8 +3,6 @@
 The counts are deterministic and track CPU time closely. They need the SimPy engine.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from types import CodeType, FrameType

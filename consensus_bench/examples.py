@@ -1,7 +1,5 @@
 """Example processes (docs/workloads.md). Run one with ``--process consensus_bench.examples:NAME``."""
 
-from __future__ import annotations
-
 import math
 
 from consensus_bench.simulation.clock import ProcessGenerator

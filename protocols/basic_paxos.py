@@ -25,8 +25,6 @@ Promises and acceptances are durable before they are sent, because losing either
 proposer's round is durable too, so that it cannot reuse a ballot for another value after a restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any, ClassVar, Final
 

@@ -1,7 +1,5 @@
 """Helpers for asserting on the values in a message without depending on the words between them."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -4,8 +4,6 @@ Each estimate that a scorecard prints is compared with ``throughput`` under the 
 one CPU can execute the writes and receive their bytes. It takes a few minutes with the compiled engine.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from typing import Any, Final

@@ -10,8 +10,6 @@ If the environment variable ``CONSENSUS_BENCH_ENGINE`` names the folder of a com
 wheel contains that engine and is specific to this platform and Python version.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import posixpath

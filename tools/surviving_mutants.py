@@ -1,7 +1,5 @@
 """Runs mutmut on packages or modules, and prints the mutants that the fast tests miss. `make mutants` calls it."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import random

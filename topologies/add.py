@@ -1,7 +1,5 @@
 """Converts exported latency measurements to a built-in matrix: ``NAME.csv`` and ``NAME.toml`` in this folder."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import Any, TextIO

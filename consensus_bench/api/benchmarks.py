@@ -1,7 +1,5 @@
 """``compare``, ``throughput`` and ``failover``: the benchmarks that run one scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Unpack
 

@@ -1,7 +1,5 @@
 """``break_``: run variants of the protocols that lack one rule or assumption."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path

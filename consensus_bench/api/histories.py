@@ -1,7 +1,5 @@
 """``check_history``: check a recorded history for linearizability."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from html import escape
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``elections``: measure leader election in isolation."""
 
-from __future__ import annotations
-
 from typing import Unpack
 
 from consensus_bench.api.keywords import expands

@@ -1,7 +1,5 @@
 """``load`` and ``write_report``: open and report a run folder of any kind."""
 
-from __future__ import annotations
-
 from os import PathLike
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, overload

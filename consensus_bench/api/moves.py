@@ -1,7 +1,5 @@
 """``play_moves``: grade a file of moves."""
 
-from __future__ import annotations
-
 from functools import partial
 from pathlib import Path
 

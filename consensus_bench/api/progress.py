@@ -1,7 +1,5 @@
 """The default progress display of the Python API."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The progress display of a terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """``consensus-bench break``: run broken variants of the protocols."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING

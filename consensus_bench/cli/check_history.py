@@ -1,7 +1,5 @@
 """``consensus-bench check-history``: check a recorded history for linearizability."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, get_args

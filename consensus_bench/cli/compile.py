@@ -1,7 +1,5 @@
 """``consensus-bench compile``: build the compiled engine."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

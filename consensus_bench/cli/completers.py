@@ -1,7 +1,5 @@
 """Shell completion for the values of flags. Each source of names is imported only when it is needed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from pkgutil import resolve_name
 

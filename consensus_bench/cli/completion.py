@@ -1,7 +1,5 @@
 """``consensus-bench completion SHELL``: print the shell completion script."""
 
-from __future__ import annotations
-
 import click
 from click.shell_completion import get_completion_class
 

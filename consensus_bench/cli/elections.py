@@ -1,7 +1,5 @@
 """``consensus-bench elections``: measure leader election in isolation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``consensus-bench explore``: model-check a bounded configuration of a protocol."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``consensus-bench failover``: measure downtime after a replica, site or link fails."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``consensus-bench list``: list the values that flags accept."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """``consensus-bench live``: run protocols and etcd as real processes, and compare them with the simulation."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final

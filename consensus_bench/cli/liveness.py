@@ -1,7 +1,5 @@
 """``consensus-bench liveness``: search for livelocks under each fairness assumption."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

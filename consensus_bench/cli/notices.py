@@ -1,7 +1,5 @@
 """Prints how each input table was interpreted, and any warnings, once per command."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """``consensus-bench report``: regenerate a report, or combine several runs in one report."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

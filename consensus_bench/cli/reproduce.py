@@ -1,7 +1,5 @@
 """``consensus-bench reproduce``: compare simulated results with published ones."""
 
-from __future__ import annotations
-
 import json
 
 import click

@@ -1,7 +1,5 @@
 """``consensus-bench run``: run a scenario file or replay a trace."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``consensus-bench soak``: test a protocol with randomized fault injection."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """``consensus-bench throughput``: find the maximum sustainable throughput."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``consensus-bench view``: write a step-through page for a trace, a protocol or a run folder."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, Final

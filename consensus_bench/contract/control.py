@@ -4,8 +4,6 @@ A protocol declares support for such a message by listing its type in ``Replica.
 aborts an admin command calls ``ctx.note("refused: REASON", command)``, and the reason appears in the report.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.contract.values import Key, Message, ReplicaId

@@ -1,7 +1,5 @@
 """Exception types and helpers for error messages."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from difflib import get_close_matches
 

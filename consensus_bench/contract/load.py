@@ -1,7 +1,5 @@
 """What a server can measure about its own load."""
 
-from __future__ import annotations
-
 import msgspec
 
 

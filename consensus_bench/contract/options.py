@@ -1,7 +1,5 @@
 """Reads the options of any protocol. A user's protocol may give the name of a shipped option another type."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

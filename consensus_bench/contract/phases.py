@@ -1,7 +1,5 @@
 """Names the long steps of a command that are not simulated runs, so that a progress display can show them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Quorum sizes, and those that follow from the options of a protocol that declares none."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """What all drivers share for protocols whose clients count replies (``Context.reply``)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Value semantics for replica state: ``clone``, ``key`` and equality are derived from ``__slots__``."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any, ClassVar, Self
 

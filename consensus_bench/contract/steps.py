@@ -1,7 +1,5 @@
 """Replica inputs as data, and functions that apply them. The simulator calls handlers directly instead."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 

@@ -13,8 +13,6 @@ a checksum and an identifier, so the storage layer can distinguish a corrupt rec
 Both markers survive further crashes until the replica overwrites or deletes the key.
 """
 
-from __future__ import annotations
-
 from typing import Final, Self
 
 import msgspec

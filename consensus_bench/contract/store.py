@@ -1,7 +1,5 @@
 """The replicated state machine, a key-value store. Each replica has its own copy, which a crash clears."""
 
-from __future__ import annotations
-
 from consensus_bench.contract.values import Command, Key
 
 

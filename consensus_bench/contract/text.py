@@ -3,8 +3,6 @@
 The explanation of a violation keeps its commands and replicas as values, because each view has its own names for them.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator
 from string import Formatter

@@ -5,8 +5,6 @@ changes. An experiment *pins* its snapshots, which disables reloading, and sends
 during a run have no effect.
 """
 
-from __future__ import annotations
-
 import importlib
 import sys
 from collections.abc import Collection, Iterator, Mapping

@@ -4,8 +4,6 @@ Messages are immutable and hashable, and messages of different types are never e
 the network as a set. Fields may be numbers, strings, commands, and tuples or frozensets of those.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from functools import cache
 from typing import Annotated, Any, Final, TypeAlias, get_args, get_origin, get_type_hints

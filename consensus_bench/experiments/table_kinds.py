@@ -1,7 +1,5 @@
 """Kinds of experiment that consist of one function and one table (docs/architecture.md#a-kind-of-experiment)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Variants repeat a scenario's runs with changed settings: a scorecard's other rows, its controls and the sweeps."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import product

@@ -3,8 +3,6 @@
 This module can be imported only when the compiled engine is active.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import simpy

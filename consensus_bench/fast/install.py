@@ -1,7 +1,5 @@
 """Checks the toolchain, runs the build in a subprocess and installs the result."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """The base class that replaces ``msgspec.Struct`` for messages and events in the mypyc-compiled build."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from mypy_extensions import mypyc_attr

@@ -1,7 +1,5 @@
 """Checksums of files, and of JSON documents that hold their own."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from hashlib import file_digest, sha256
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reads text files within limits on their size and nesting (docs/cli.md)."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any, Final

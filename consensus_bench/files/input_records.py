@@ -5,8 +5,6 @@ is the directory in which that path is valid, or a folder's ``INDEX``, whose rec
 A file outside the working directory has its own directory as its place. No output spells out such a place.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Knows which files of a folder this program wrote: by their checksums, and manifests and traces by parsing them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The lock of this program. The operating system releases it however its process exits."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path

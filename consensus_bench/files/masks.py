@@ -3,8 +3,6 @@
 A mask has 12 bits of the name's hash. That tells a directory from its siblings, but fits countless other names too.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from hashlib import sha256

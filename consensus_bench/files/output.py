@@ -6,8 +6,6 @@ files (known_files.py), so edited files are protected too. A generated file is r
 and only through the folder that records it, so that one command never destroys the results of another.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

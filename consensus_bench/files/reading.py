@@ -1,7 +1,5 @@
 """Reads the files that users supply: the one place that unpacks them and turns bytes into text."""
 
-from __future__ import annotations
-
 import io
 import re
 from importlib import import_module

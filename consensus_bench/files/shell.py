@@ -1,7 +1,5 @@
 """Quotes the commands that the program prints, so that the user can paste them into a shell."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import sys

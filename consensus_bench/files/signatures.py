@@ -1,7 +1,5 @@
 """Tells from its content what a file is: a manifest, a trace, a figure, or an output that the user has named."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any, Final

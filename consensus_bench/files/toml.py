@@ -1,7 +1,5 @@
 """Reads and writes TOML files, with limits on size and nesting."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Mapping

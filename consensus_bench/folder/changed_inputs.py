@@ -1,7 +1,5 @@
 """Finds the input files that two runs name alike, but whose content differs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, TypeAlias

@@ -1,7 +1,5 @@
 """The tables of a comparison, and the names in their cells."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 from typing import Final, Literal, NamedTuple

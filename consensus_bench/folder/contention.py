@@ -1,7 +1,5 @@
 """How much the client sites of a run contend for one key: its share of the load, and how long a write is in flight."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import islice

@@ -1,7 +1,5 @@
 """Makes and reads the tables of an election experiment."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ While a member has new writes, it commits its database every 100 ms with two fsy
 needs (the commit of the buffered transaction in etcd's server/storage/backend).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Checks the files of a run folder against the checksums in its manifest, before anything is taken from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final

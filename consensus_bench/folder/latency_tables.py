@@ -3,8 +3,6 @@
 A run that violated a safety property is left out of the tables and reported in ``checks.json``.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Reads and writes ``manifest.json``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, Final
 

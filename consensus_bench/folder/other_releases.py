@@ -1,7 +1,5 @@
 """Recognises the run folder of another release, and says how to continue its experiment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib.metadata import version
 from pathlib import Path

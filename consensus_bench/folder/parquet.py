@@ -1,7 +1,5 @@
 """Writes the operations and the per-second timeline as Parquet, one run at a time to limit memory use."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final

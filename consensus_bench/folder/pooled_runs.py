@@ -3,8 +3,6 @@
 Each run keeps histograms instead. The samples restored from them go through the same functions as a comparison's.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
 from statistics import fmean

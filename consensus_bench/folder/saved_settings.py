@@ -1,7 +1,5 @@
 """Compares the effective settings of two run folders."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Declares the columns of ``scores`` that summarize a table. A command and its studies share them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import product
 from typing import Final, get_args

@@ -1,7 +1,5 @@
 """The file of a finished run. It has a checksum, because a power loss or an interrupted copy may damage it."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from multiprocessing import parent_process
 from pathlib import Path

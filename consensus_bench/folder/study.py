@@ -1,7 +1,5 @@
 """The results of a study: its table, and the files of its finished runs."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Mapping

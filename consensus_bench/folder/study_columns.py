@@ -1,7 +1,5 @@
 """Declares the columns of a study's ``results/``: those of its command's tables, and the ones that it adds."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final, NamedTuple
 

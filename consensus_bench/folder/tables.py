@@ -1,7 +1,5 @@
 """The tables that an experiment returns, and how they become files. The same results always give the same bytes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, TypeAlias

@@ -1,7 +1,5 @@
 """The tables of a throughput search, and the names in their cells."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, NamedTuple
 
 import msgspec

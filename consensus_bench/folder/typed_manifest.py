@@ -3,8 +3,6 @@
 One type covers all kinds of run. A field that a manifest lacks has the default given here. Unknown keys are ignored.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Any, Final

@@ -5,8 +5,6 @@ as its release did. A setting that is not reconstructed exactly leaves a run unr
 wrong combination.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from itertools import product
 from typing import Any

@@ -1,7 +1,5 @@
 """Collects what a command simulates of the user's files, and records that in its folder."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from hashlib import sha256

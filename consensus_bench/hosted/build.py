@@ -1,7 +1,5 @@
 """Builds a shipped host into the user's cache, against its pinned library, another version or a local checkout."""
 
-from __future__ import annotations
-
 import os
 import platform
 import re

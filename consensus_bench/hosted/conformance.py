@@ -1,7 +1,5 @@
 """A short check that a host is deterministic and restarts from its disk, which every long run relies on."""
 
-from __future__ import annotations
-
 from collections import deque
 from itertools import zip_longest
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """A node's stable storage. The adapter keeps a copy of what it writes, from which it builds the checkers' view."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """A host's standard error, the cause of a crash in it, and the optional log of the whole conversation."""
 
-from __future__ import annotations
-
 import os
 import re
 import threading

@@ -1,7 +1,5 @@
 """The options of a hosted protocol: those that the adapter implements, and those that its host declares."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Final, Literal
 
 import msgspec

@@ -1,7 +1,5 @@
 """A running host, and the nodes in it."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

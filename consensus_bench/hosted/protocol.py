@@ -1,7 +1,5 @@
 """Creates the protocol class of a host: a shipped one, with its library at any version, or ``exec:PATH``."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -4,8 +4,6 @@ The host owns the consensus logic. The adapter owns what an application would: c
 reads and the contents of snapshots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, Final, NoReturn
 

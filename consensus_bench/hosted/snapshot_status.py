@@ -4,8 +4,6 @@ As in etcd, the receiver's transport acknowledges the whole snapshot. A transfer
 and ``retry_ms`` has passed since its start without that acknowledgement.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from consensus_bench.contract import Cluster, Context, Message, ReplicaId

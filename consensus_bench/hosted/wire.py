@@ -1,7 +1,5 @@
 """The replies of a host: its description and its effects. Decoding a reply validates it."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal, TypeAlias
 
 from msgspec import Meta, Struct

@@ -1,7 +1,5 @@
 """Makes a user's text safe as the name of a file."""
 
-from __future__ import annotations
-
 import re
 
 

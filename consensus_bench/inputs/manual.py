@@ -1,7 +1,5 @@
 """Finds the manual and its examples, in a clone or in an installed package."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Notes and warnings for the user. Warnings go to standard error unless the calling program configures logging."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Says to which experiment a folder belongs: by its claim while a command is unfinished, and then by its manifest."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final

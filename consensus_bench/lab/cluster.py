@@ -3,8 +3,6 @@
 A worker needs no access to the output folder. It fills a temporary store, whose files the command adds to its own.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Tunes the garbage collector of this package's own processes. A user's program keeps its settings."""
 
-from __future__ import annotations
-
 import atexit
 import gc
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the number of processor cores that this process may use, and so the number of workers."""
 
-from __future__ import annotations
-
 import math
 import os
 import sys
@@ -15,9 +13,7 @@ MAX_WINDOWS_PROCESSES: Final = 61
 
 def cores() -> int:
     """The number of cores within the process's CPU affinity and its container's quota."""
-    count = os.cpu_count() or 1
-    if sys.platform == "linux":
-        count = len(os.sched_getaffinity(0))
+    count = os.process_cpu_count() or 1
     return min(count, _quota() or count)
 
 

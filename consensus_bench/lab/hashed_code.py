@@ -4,8 +4,6 @@ Names are modules or packages, relative to ``consensus_bench``. The contracts "h
 this code imports nothing outside its hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from hashlib import sha256
 from importlib import import_module

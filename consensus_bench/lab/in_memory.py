@@ -4,8 +4,6 @@ Such an object has a spec like any other, but its file only fetches it from here
 new code hash, because the object may have changed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import PureWindowsPath
 from typing import Final, NamedTuple, Self

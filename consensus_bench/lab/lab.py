@@ -3,8 +3,6 @@
 The lab simulates only what its store lacks. An experiment therefore resumes by being called again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace

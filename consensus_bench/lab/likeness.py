@@ -1,7 +1,5 @@
 """Tells whether an object that was loaded from a file would behave like the user's live one."""
 
-from __future__ import annotations
-
 import copyreg
 import dis
 import gc

@@ -1,7 +1,5 @@
 """Lets one process at a time write to a folder."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Says beforehand that an experiment will take minutes. It multiplies the tasks' weights by a timed sample."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from statistics import fmean

@@ -1,7 +1,5 @@
 """Builds the entries of ``manifest.json`` that record a benchmark's settings and violations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -6,8 +6,6 @@ Until it is complete, ``.parts`` holds the store. The tables are written at the 
 records whether the folder is complete. The claim, ``.parts/run.json``, says whose it is until the command has ended.
 """
 
-from __future__ import annotations
-
 import glob
 import os
 import shutil

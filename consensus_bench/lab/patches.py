@@ -1,7 +1,5 @@
 """Finds a user's changes to the shipped protocols. Workers import these afresh, and compiled code ignores changes."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import sys

@@ -1,7 +1,5 @@
 """The process pool. Workers use the parent's snapshot of user code, leave Ctrl-C to the parent, and exit with it."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import pickle

@@ -1,7 +1,5 @@
 """The provenance of results: source hash, git commit and library versions."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import sys

@@ -5,8 +5,6 @@ no file, so its definition and dependencies are written to one. A file is used o
 Otherwise, the class itself runs in this process (in_memory.py).
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import symtable

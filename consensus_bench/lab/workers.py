@@ -1,7 +1,5 @@
 """Executes a lab's tasks on this machine. Results depend neither on the number of workers nor on their order."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future

@@ -1,7 +1,5 @@
 """Measures this host's fsync time and CPU time per message, and saves them as a hardware profile for the simulator."""
 
-from __future__ import annotations
-
 import glob
 import math
 from collections.abc import Sequence

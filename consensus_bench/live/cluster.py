@@ -1,7 +1,5 @@
 """The base class of live clusters: member processes, links and observed events."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from abc import ABC, abstractmethod

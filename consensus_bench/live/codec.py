@@ -6,8 +6,6 @@ module. It builds only types that are already loaded. It checks fields that are 
 sets or structs, but not the elements of a container. A class with an unresolvable annotation is not checked.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from enum import Enum

@@ -1,7 +1,5 @@
 """Compares the median latencies and failover times of a simulated run with those of a live run."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from collections.abc import Iterator

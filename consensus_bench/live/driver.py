@@ -7,8 +7,6 @@ journal file when they are released, and the coordinator (the parent process) ch
 run.
 """
 
-from __future__ import annotations
-
 import asyncio
 from bisect import insort
 from collections import deque

@@ -1,7 +1,5 @@
 """Runs a scenario both in simulation and live, and writes the results in the format of ``compare`` or ``failover``."""
 
-from __future__ import annotations
-
 import platform
 import tomllib
 from collections.abc import Callable, Sequence

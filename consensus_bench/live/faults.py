@@ -1,7 +1,5 @@
 """Injects crashes (SIGKILL), pauses (SIGSTOP), partitions and disk stalls into a live cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 from random import Random

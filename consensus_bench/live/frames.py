@@ -6,8 +6,6 @@ payload checksum or, in the first frame, with the checksum of a per-stream key. 
 reordered or from another stream.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from struct import Struct
 from typing import Final

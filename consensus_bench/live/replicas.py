@@ -1,7 +1,5 @@
 """A live cluster that runs a Python protocol, with one process (``server.py``) per replica."""
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import os

@@ -1,7 +1,5 @@
 """One live run: starts a cluster, applies the workload and the faults, and checks the history."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from time import monotonic_ns

@@ -1,7 +1,5 @@
 """Owns the processes, ports and data directory of one cluster, and releases them however the run ends."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -3,8 +3,6 @@
 The coordinator is the parent process, which runs the clients and injects the faults.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

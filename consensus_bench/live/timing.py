@@ -1,7 +1,5 @@
 """An event loop with precise timers, and a queue that adds a link's delay."""
 
-from __future__ import annotations
-
 import asyncio
 import select
 import selectors

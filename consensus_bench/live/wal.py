@@ -1,7 +1,5 @@
 """A replica's write-ahead log: checksummed records, group commit and recovery."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Authenticated TCP connections, and the messages between a replica and the coordinator (its parent process)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Executes and verifies one run. A run that violates a safety property yields a verdict but no measurements."""
 
-from __future__ import annotations
-
 import gc
 import re
 import sys

@@ -1,7 +1,5 @@
 """The two numbers by which every fault is judged (docs/measures.md#the-verdict-on-a-fault)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from statistics import fmean
 from typing import NamedTuple

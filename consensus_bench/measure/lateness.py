@@ -1,7 +1,5 @@
 """The late requests of a site after a fault, and for how long they stand (docs/measures.md#the-verdict-on-a-fault)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS

@@ -1,7 +1,5 @@
 """Checks a finished run against ``--limit`` thresholds, for use in CI (docs/ci.md)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import cache

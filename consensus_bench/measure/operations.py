@@ -1,7 +1,5 @@
 """The client operations of a run, from which every metric is computed, and the window in which they are measured."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 

@@ -1,7 +1,5 @@
 """What a run yields: its checks, its numbers, the impact of its fault, and its operations."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, TypeAlias

@@ -1,7 +1,5 @@
 """Detects a slight overload before a fault. Its backlog grows too slowly to be significant within a few seconds."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.measure.metrics.backlog import backlog

@@ -4,8 +4,6 @@ High rates are expensive to simulate, so a probe may run on machines that are N 
 measured rates are then multiplied by N.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Estimates a run's operations per second from its topology and machines, without simulating."""
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

@@ -3,8 +3,6 @@
 The timeout changes only at the fault. Both runs are identical until then, so their election timers are too.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final

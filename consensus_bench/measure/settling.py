@@ -1,7 +1,5 @@
 """After the measurement of a protocol that counts replies, waits for its acknowledged writes and checks them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Simulates any run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from consensus_bench.measure.execution import collector_paused, measure

@@ -1,7 +1,5 @@
 """Leads a run into its steady state under a lasting fault, and records who takes part in that state."""
 
-from __future__ import annotations
-
 import sys
 from itertools import product
 from typing import Final

@@ -1,7 +1,5 @@
 """Measures the usage of a run whose work comes in a few bursts, such as full batches."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.simulation.clock import ProcessGenerator

@@ -1,7 +1,5 @@
 """Counts the bytes of a run's requests, responses and messages between replicas."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeAlias

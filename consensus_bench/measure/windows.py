@@ -1,7 +1,5 @@
 """The links with the fullest TCP windows. A link carries one window per round trip."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

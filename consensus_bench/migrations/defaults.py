@@ -4,8 +4,6 @@ A changed default needs a row here, and so does a new option that is on by defau
 that states no load gets today's.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Converts a stored experiment of ``reproduce``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A folder of 0.17.0 has the file ``data/pings.csv`` as ``tables/copy-of/data/ping
 large. Folders from 0.15.0 to 0.17.0 have each data frame as ``tables/LABEL-HASH.csv``.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

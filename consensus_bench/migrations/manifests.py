@@ -4,8 +4,6 @@ Format 1 covers every release up to 0.17.0, so its steps go by the version of th
 Format 2 is that of 0.18.0. It has no checksums, so the files of such a folder are read unchecked.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Reads the nested tables of a stored scenario. A malformed value is passed over, for its parser to report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, TypeAlias
 

@@ -1,8 +1,6 @@
 """Converts what scenarios up to format 15 left to their command: runs could end during a fault, and a study chose the
 users, the client timeout and the duration of each combination separately."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final

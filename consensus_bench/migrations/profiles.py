@@ -1,7 +1,5 @@
 """Writes out the costs that a stored hardware profile left to the defaults of its format."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from typing import Any, Final

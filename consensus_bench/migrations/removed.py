@@ -1,7 +1,5 @@
 """What to do instead of each flag, key or name that has been removed. Nothing else remains of them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _ONE_METHOD: Final = "omit it, or install release 0.17.0 to measure by an earlier method"

@@ -4,8 +4,6 @@ It keeps what it states, and each former default that a setting can express. Onl
 of reading files are dropped.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple

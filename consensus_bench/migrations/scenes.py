@@ -3,8 +3,6 @@
 Format 2 added a panel's ``roles`` and a leg's ``name``. Format 3 added a panel's ``rival``, which may be missing.
 """
 
-from __future__ import annotations
-
 import re
 from copy import deepcopy
 from typing import Any, Final

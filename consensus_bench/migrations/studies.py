@@ -1,7 +1,5 @@
 """How earlier releases named and laid out the runs of a study. Since 0.4.0, a plan is stored beside the runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Completes stored tables. Each keeps its columns, and gets a missing one wherever that can be derived."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Finds the columns that an earlier run took from its trace. Up to 0.18.0, their titles alone decided."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Parses the text in which early traces hold states, disk records and violations, and returns typed values."""
 
-from __future__ import annotations
-
 import re
 from ast import literal_eval
 from collections.abc import Iterable, Iterator, Mapping

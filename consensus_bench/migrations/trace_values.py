@@ -3,8 +3,6 @@
 A typed value is a scalar, or a list that starts with its tag, such as ``["ballot", 2, 1, 0]``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 

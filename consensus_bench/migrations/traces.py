@@ -4,8 +4,6 @@ Version 1 records only the options that were set. Version 3 adds ``cycle``, vers
 version 5 the ``parts`` of a violation, and version 6 replies to clients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any, Final, TypeAlias

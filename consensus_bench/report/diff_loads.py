@@ -1,7 +1,5 @@
 """Finds out whether two runs had different loads that the user did not ask for. Their latencies say nothing then."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

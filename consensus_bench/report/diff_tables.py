@@ -1,7 +1,5 @@
 """Reads every declared metric of a finished run, seed by seed, for ``diff``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path

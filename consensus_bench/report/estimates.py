@@ -1,7 +1,5 @@
 """Estimates from the values of seeds, and from independent trials."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Formats protocol names, lists and numbers for all reports."""
 
-from __future__ import annotations
-
 import math
 import re
 import textwrap

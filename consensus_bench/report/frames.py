@@ -1,7 +1,5 @@
 """The types of pandas' tables, and access to their rows. pandas is imported only when a table is read."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, TypeAlias, cast

@@ -1,7 +1,5 @@
 """Confidence intervals over seeds, in the same columns after every command."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from statistics import median_low
@@ -34,7 +32,7 @@ class WithIntervals:
 
     __slots__ = ()
 
-    def intervals(self, against: str = "") -> DataFrame:
+    def intervals(self, against: str = "") -> "DataFrame":  # noqa: UP037
         """Return 95 % confidence intervals over seeds: a row per ``protocol`` and ``measure``, with its ``estimate``
         between ``low`` and ``high``, and the number of ``seeds``.
 

@@ -1,7 +1,5 @@
 """Each command's ``scores`` as a table to which limits apply."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, TypeAlias

@@ -3,8 +3,6 @@
 Values are remembered only within a block, because a user may edit a loaded table between two calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Decides which percentiles are marked with ``~``, in every command."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_left
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The conditions, warnings and caveats of a result. ``Folder.notes`` lists them for every output."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from copy import copy
 from typing import Literal, Self

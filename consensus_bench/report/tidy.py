@@ -1,7 +1,5 @@
 """All estimates of a run as one tidy table, ``results.csv``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The TOML format that describes a published experiment: its source, a base scenario, and the published values."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Simulates one case of a published experiment, and computes the quantities that the publication reports."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from statistics import fmean, median_low

@@ -4,8 +4,6 @@ Stored results are reused as long as the code and the simulation settings are un
 tolerance or the explanation of an out-of-tolerance result therefore updates the comparison without another simulation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Compares published with simulated values, and stores the comparison in a run folder."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final, NamedTuple

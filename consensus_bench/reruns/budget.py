@@ -3,8 +3,6 @@
 Work is counted in events: the messages, and the execution of each operation at each replica.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Explains EPaxos' recorded calls, and finds the conflicting command that delayed an operation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Follows causes back from a response. The resulting parts cover the operation's latency without gaps or overlaps."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Shows one operation under each protocol, side by side. Operations of the same run share its reruns."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Chooses one stored operation under each protocol, and draws its panel."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import groupby

@@ -3,8 +3,6 @@
 The cost of ``view()`` grows with the log, so a second rerun reads it only at the calls that are drawn.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, NamedTuple

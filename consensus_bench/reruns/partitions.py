@@ -1,7 +1,5 @@
 """Finds the periods in which replicas of a recorded world are cut off from each other."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from itertools import permutations

@@ -1,7 +1,5 @@
 """Shows everything that happens in a time window, in the player or in Perfetto."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 

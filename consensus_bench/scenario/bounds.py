@@ -1,7 +1,5 @@
 """Closed-form latencies for the report: each protocol's latency at low load, and the lower bound for any protocol."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Lists the available protocols, topologies, workloads, profiles and faults as plain data."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import sys

@@ -3,8 +3,6 @@
 The choices follow from the scenario alone. A study's row thus gets those of its command with the same settings.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Mapping
 from typing import Any, Final, NamedTuple

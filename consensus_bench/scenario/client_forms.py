@@ -1,7 +1,5 @@
 """Evaluates the closed form of a protocol whose clients count replies (``Replica.client_closed_form_ns``)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from consensus_bench.contract import Cluster, Options, Replica

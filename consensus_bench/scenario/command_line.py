@@ -1,7 +1,5 @@
 """Builds the command line that reproduces a scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 

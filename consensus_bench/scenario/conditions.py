@@ -3,8 +3,6 @@
 This module loads quickly, because the help of most commands needs it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Finds the round trips of a deployment that other rows of their table contradict."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from itertools import permutations
 from multiprocessing import parent_process

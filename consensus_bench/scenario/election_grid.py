@@ -1,7 +1,5 @@
 """Applies one combination of a study's settings to an election experiment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

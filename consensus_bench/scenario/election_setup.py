@@ -1,7 +1,5 @@
 """Resolves an election experiment's delays and options, and writes its scenario file."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

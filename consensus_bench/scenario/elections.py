@@ -1,7 +1,5 @@
 """The settings of an election experiment."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Final, Literal, Self

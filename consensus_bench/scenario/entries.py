@@ -1,7 +1,5 @@
 """Resolves and validates the protocols of a scenario and their options."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The settings of a failover experiment, and their validation."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Self, cast

@@ -1,7 +1,5 @@
 """Varies a parameter of a study's faults, as in ``--fault slow-link:leader@0 --vary fault.delay_ms=0:40:10``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 

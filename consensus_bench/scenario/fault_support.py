@@ -1,7 +1,5 @@
 """Refuses, or warns of, the faults that a protocol does not support."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ pages derive from these declarations. Input takes two steps: ``Config.stored`` g
 such as a file or the flags, their saved form, and ``Config.of`` turns the merged sources into the typed value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from operator import attrgetter
@@ -244,7 +242,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
             raise kind(f"{where}: {text}" if where else text) from error
 
     @classmethod
-    def from_given(cls, given: Given, where: str = "") -> Self:
+    def from_given(cls, given: "Given", where: str = "") -> Self:  # noqa: UP037
         """Like ``of``, but keep what was ``given`` in the field of that name. A ``Scenario`` is ``completed``."""
         return replace(cls.of(given.settings, where), given=given)
 

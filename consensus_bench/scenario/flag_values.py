@@ -3,8 +3,6 @@
 In each function, ``name`` is the setting as the user spelled it. It appears in error messages.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Mapping

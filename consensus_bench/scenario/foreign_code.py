@@ -1,7 +1,5 @@
 """Finds the code that a scenario names and that is not part of this package, without importing it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from importlib.metadata import entry_points

@@ -1,7 +1,5 @@
 """What the user stated: the scenario file and the flags or keywords, in one form and merged."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 

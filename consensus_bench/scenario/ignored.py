@@ -1,7 +1,5 @@
 """Finds the settings that differ from their defaults but cannot affect a run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 

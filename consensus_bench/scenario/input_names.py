@@ -1,7 +1,5 @@
 """Finds the user's files among a command's settings, and gives them names that hold on another machine."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Reads the fsync times of a real disk: percentiles that the user gives, or the report of a measurement."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping

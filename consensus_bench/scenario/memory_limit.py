@@ -1,7 +1,5 @@
 """Rejects a scenario whose largest run cannot fit in memory. A run keeps every operation for verification."""
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 from pathlib import Path

@@ -4,8 +4,6 @@
 that flags, ``[options."*"]`` and a study's ``[vary]`` still override a recorded default.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from typing import Any, Final, TypeAlias

@@ -8,8 +8,6 @@ Protocols with the same closed-form latency form a *family*: leader-based or lea
 the nearest one whose role lets it take the request (see ``Demand``).
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 from collections.abc import Callable, Sequence

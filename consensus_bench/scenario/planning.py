@@ -1,7 +1,5 @@
 """The settings of ``plan``."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, ClassVar, Final, Literal
 
 import msgspec

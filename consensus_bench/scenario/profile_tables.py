@@ -4,8 +4,6 @@ Its value is the name of a shipped profile, the path of a file, or a table of ov
 ``sites.SITE.KEY`` is equivalent to nested tables.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

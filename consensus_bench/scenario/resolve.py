@@ -1,7 +1,5 @@
 """Resolves and validates a scenario's topology, sites, protocols and initial leader before any run starts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ A protocol has a role if its options have a field of that name and of the type `
 full voter at that site.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, Protocol
 

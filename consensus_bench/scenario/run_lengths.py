@@ -4,8 +4,6 @@ A comparison is measured until it has its samples. If a fault, a trace or the us
 instead.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping
 from typing import Any, Final

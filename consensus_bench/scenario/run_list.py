@@ -1,7 +1,5 @@
 """Expands a scenario into runs, each with picklable ``Settings`` that a worker process can execute."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds the inputs of a saved scenario: the user's files if they exist, or else what its folder has recorded."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from hashlib import file_digest, sha256
 from pathlib import Path

@@ -3,8 +3,6 @@
 Flags, keywords and TOML files all produce this structure. ``fields`` explains how a setting is declared.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Callable, Collection, Mapping
@@ -393,7 +391,7 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
             )
         return end_s
 
-    def finished(self, setup: Setup) -> Setup:
+    def finished(self, setup: "Setup") -> "Setup":  # noqa: UP037
         """Complete the ``setup`` of this scenario with what only its kind has."""
         return setup
 

@@ -4,8 +4,6 @@ A saved file has the given settings, then the table ``resolved`` with all settin
 of the protocols. Two checksums in ``resolved`` reveal whether that table, or the rest, has been edited.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

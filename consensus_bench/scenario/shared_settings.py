@@ -1,7 +1,5 @@
 """The settings that several commands have. This module loads quickly, because the help of most commands needs it."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from consensus_bench.inputs.workloads.sizes import parse_size

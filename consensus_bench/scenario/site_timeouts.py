@@ -3,8 +3,6 @@
 A scenario holds each as an option named ``sites.SITE.election_timeout_ms``, so that flags and files merge key by key.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The settings of a study: its own, and those of every kind of experiment that it can run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Annotated, Any, ClassVar, Final, Literal, Self

@@ -1,7 +1,5 @@
 """Expands a study's varied settings into combinations, and builds the scenario for each."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter

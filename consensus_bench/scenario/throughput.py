@@ -1,7 +1,5 @@
 """The settings of a throughput search, their validation and their command line."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Annotated, Any, ClassVar, Final, Self

@@ -1,7 +1,5 @@
 """How much longer a run with faults must be than the default, given its timeouts and the faults' times."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The open-loop arrival process of one client site."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import simpy

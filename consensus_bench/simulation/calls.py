@@ -4,8 +4,6 @@ The recorder wraps the replicas, the links and the event queue of its own world,
 Compiled classes cannot be wrapped: it needs the SimPy engine, which gives the same results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import Any, Final

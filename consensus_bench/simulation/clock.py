@@ -3,8 +3,6 @@
 The event queue, ``step`` and ``run`` are SimPy's own. The compiled engine replaces them in a subclass (fast/clock.py).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Generator
 from heapq import heappush

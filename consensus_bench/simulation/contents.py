@@ -1,7 +1,5 @@
 """Protocol-independent inspection of messages, decisions and log records for the cost model."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from consensus_bench.contract import Command

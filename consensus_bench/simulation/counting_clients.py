@@ -1,7 +1,5 @@
 """Clients that send each attempt to every replica and count the replies (``Replica.counts_replies``)."""
 
-from __future__ import annotations
-
 from consensus_bench.contract.replies import accepted_replica
 from consensus_bench.simulation.clients import Client, ClientSite, Population, Request
 from consensus_bench.simulation.events import Reply, Response

@@ -5,8 +5,6 @@ A process therefore cannot yield such an event. The clock sets ``callbacks`` to 
 scheduled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, ClassVar, Final
 

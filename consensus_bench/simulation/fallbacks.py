@@ -17,8 +17,6 @@ machine without peers would cost a timeout for every group. A machine that has s
 has peers, so only the session that timed out avoids it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The hardware of a simulated server: CPU costs, NIC, disk, links, clock and timers."""
 
-from __future__ import annotations
-
 from abc import ABCMeta, abstractmethod
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """The life cycle of a simulated server: start, crash and restart. Message handling is in hot_path.py."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from random import Random
 from typing import Any

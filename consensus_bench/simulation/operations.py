@@ -1,7 +1,5 @@
 """The table of client operations, stored as a flat array of 64-bit integers (120 bytes per row)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Final

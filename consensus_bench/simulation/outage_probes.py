@@ -4,8 +4,6 @@ Each site gets one further client, which sends requests at regular intervals, us
 The workload's clients issue the same operations as without them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 from typing import Final

@@ -4,8 +4,6 @@ Between two percentiles it follows a power law, which suits the long tails of la
 last, it stays at their values.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from itertools import pairwise

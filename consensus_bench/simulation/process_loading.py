@@ -1,8 +1,7 @@
 """Loads user-defined SimPy processes, and reports their errors in one line with the file and line number."""
 
-from __future__ import annotations
-
 import inspect
+from annotationlib import Format
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from importlib import import_module
@@ -44,7 +43,7 @@ def find_process(spec: str) -> Callable[[Any], ProcessGenerator]:
     if not any(map(inspect.isgeneratorfunction, (function, inspect.unwrap(function)))):
         raise ConfigError(f"process '{spec}': {name} must be a generator function that yields SimPy events")
     try:
-        inspect.signature(function).bind(None)
+        inspect.signature(function, annotation_format=Format.STRING).bind(None)
     except TypeError as error:
         raise ConfigError(f"process '{spec}': {name} must take one argument, the simulation") from error
     return function

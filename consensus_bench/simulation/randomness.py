@@ -4,8 +4,6 @@ Each link, disk and client has its own stream, and each replica has one for its 
 therefore affects no other, and all protocols see the same arrivals and jitter (common random numbers).
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Iterator

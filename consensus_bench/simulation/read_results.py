@@ -1,7 +1,5 @@
 """A replica's cache of state machine results, used to respond to retries."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 

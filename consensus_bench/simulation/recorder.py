@@ -1,7 +1,5 @@
 """Records the departure and the arrival or loss of every message between replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

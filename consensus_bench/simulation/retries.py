@@ -3,8 +3,6 @@
 The draw does not know which replicas have crashed, just as a real client does not notice a silent host.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import groupby
 

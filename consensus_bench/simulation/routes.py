@@ -5,8 +5,6 @@ first travels to the contacted one in a ``Relayed`` message. Under the route "le
 leader, as far as the responding replica knows it, and the client sends its next request there.
 """
 
-from __future__ import annotations
-
 from typing import Final, TypeAlias
 
 import msgspec

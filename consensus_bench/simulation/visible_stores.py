@@ -4,8 +4,6 @@ The simulator applies an execution when its handler runs, but the execution beco
 reached it and the replica's earlier writes are durable. A local read does not wait for that, so it must not see it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from heapq import heappop, heappush
 from itertools import count

@@ -1,7 +1,5 @@
 """A recorded workload in the form that the simulator replays. ``inputs/workloads/`` reads the file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import count
 from struct import Struct

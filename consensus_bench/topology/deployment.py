@@ -4,8 +4,6 @@ A site is identified by its name in the matrix or by its city. ``us-east-1:2``, 
 places two replicas in separate availability zones, which become the sites ``us-east-1a`` and ``us-east-1b``.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Sequence

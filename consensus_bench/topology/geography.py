@@ -1,7 +1,5 @@
 """Great-circle distances, speed-of-light bounds on RTT, and triangle inequality violations."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import combinations

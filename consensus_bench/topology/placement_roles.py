@@ -1,7 +1,5 @@
 """Adds witnesses and learners to the sets of regions that the placement search ranks."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import combinations

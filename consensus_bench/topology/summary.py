@@ -1,8 +1,6 @@
 """Summarizes a topology: RTTs relative to the speed of light, triangle inequality violations, asymmetric links and
 closed-form latencies."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import combinations
 from typing import Final

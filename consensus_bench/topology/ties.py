@@ -4,8 +4,6 @@ The choice starts from the initial leader, so moving the leader between equal zo
 depends on the order in which the sites are listed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

@@ -9,8 +9,6 @@ must:
 - precede the writes to its key that were submitted after its response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

@@ -10,8 +10,6 @@ values in at most one way. The observed states then form a tree, and each append
 All states outside the tree are unobserved and are merged into ``HIDDEN``.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence

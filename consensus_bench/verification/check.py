@@ -1,7 +1,5 @@
 """The verdict of one checker on one property."""
 
-from __future__ import annotations
-
 from typing import Literal, TypeAlias
 
 import msgspec

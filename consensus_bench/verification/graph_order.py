@@ -1,7 +1,5 @@
 """Online safety checks for protocols that decide a dependency graph, such as EPaxos."""
 
-from __future__ import annotations
-
 from bisect import bisect_right, insort
 from collections.abc import Iterable
 from typing import Any, NoReturn

@@ -10,8 +10,6 @@ Times are integers. An operation precedes another only if its response is strict
 equal times are concurrent. An operation without a response may take effect at any time after its invocation, or never.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -9,8 +9,6 @@ A write *takes effect* when the first replica executes it. A read's *staleness* 
 its replica lacks took effect, on any key, or 0 if it lacks none.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 import msgspec

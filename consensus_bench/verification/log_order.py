@@ -1,7 +1,5 @@
 """Online safety checks for protocols that decide a log, such as Raft and Multi-Paxos."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable
 from typing import Any, NoReturn

@@ -18,8 +18,6 @@ only after a violation is found.
 ``Verifier.chosen`` with the clients' requests at the end of a run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, Literal
 

@@ -1,7 +1,5 @@
 """The interface and helpers shared by the log, graph and single-decision checkers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, NoReturn, Protocol, TypeAlias
 

@@ -10,8 +10,6 @@ precede the other. Longer cycles need no check: along a shortest such cycle, the
 at every step, which is impossible.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Hashable, Sequence
 from itertools import pairwise

@@ -18,8 +18,6 @@ An *indeterminate* operation is one without a response. These reductions preserv
   finds most violations.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Online safety checks for protocols that decide a single value, such as Basic Paxos."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, NoReturn
 

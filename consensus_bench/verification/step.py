@@ -1,7 +1,5 @@
 """The internal form of an operation in the linearizability checkers: a precondition and an effect."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Hashable
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Raft without its election restriction, as an exercise for the model checker (docs/exploring.md#attacks)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from consensus_bench.protocols.raft.core import RaftCore

@@ -9,8 +9,6 @@ down, which ``soak`` reports as a liveness violation. A restarted primary contin
    learn of commits from the next ``Append`` or heartbeat. Heartbeats also retransmit unacknowledged slots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

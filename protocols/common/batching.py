@@ -7,8 +7,6 @@ Waiting for the whole interval would sustain that interval even after the load d
 interval shrink again once the leader keeps up. To the protocol, the delay is equivalent to network delay.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State, ns

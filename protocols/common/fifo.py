@@ -1,7 +1,5 @@
 """A command queue with amortized constant-time operations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

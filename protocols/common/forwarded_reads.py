@@ -7,8 +7,6 @@ remaining reads are forwarded to the next leader. If that report is lost, the fo
 towards its ``queue_limit``, and the next leader serves them a second time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 from consensus_bench.contract import Command, Context, Message, State

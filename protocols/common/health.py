@@ -19,8 +19,6 @@ This module only chooses the time at which a replica stops proposing, so it cann
 driver that does not measure its load.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar, Final
 

@@ -4,8 +4,6 @@ A leader transfers leadership on an admin command or when it can no longer make 
 which servers are responsive.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from typing import Any, ClassVar, Final
 

@@ -5,8 +5,6 @@ heartbeat. Like a vote, the reply waits for the peer's CPU, NIC and disk. Delay 
 becomes the peer's *penalty*. The ranking only decides which peers are contacted first, so it cannot affect safety.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import ClassVar, Final
 

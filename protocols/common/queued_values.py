@@ -5,8 +5,6 @@ would join that queue, delay further messages beyond their timeouts, and so keep
 Each wait here is bounded, so whatever is really lost is still sent again. Small values cause no wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Quorum sizes and the quorum intersection check."""
 
-from __future__ import annotations
-
 from consensus_bench.contract import ConfigError
 
 

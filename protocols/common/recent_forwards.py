@@ -5,8 +5,6 @@ another path, and is then lost with the leader. After a leader change, the follo
 safe for the same reason as the response to a retry: it has executed the command.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from consensus_bench.contract import Command, Context, State

@@ -10,8 +10,6 @@ alters them. Safety therefore needs no new argument: the protocol runs among the
 they decide, and no safety rule depends on which voter campaigns, or when.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, ClassVar, Final
 

@@ -11,8 +11,6 @@ health:
 What remains is the *excess*: the disk writes, and any unexpected delay on the two links.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar, Final
 
 from consensus_bench.contract import Cluster, Context, Load, Message, State

@@ -1,7 +1,5 @@
 """Client sessions, which deduplicate retried commands (Raft thesis, section 6.3)."""
 
-from __future__ import annotations
-
 from typing import TypeAlias
 
 from consensus_bench.contract import Command, Context, State

@@ -1,7 +1,5 @@
 """The Multi-Paxos log, which stores each slot's last accepted value and its ballot."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.contract import Ballot, Command, State

@@ -4,8 +4,6 @@ After ``Context.clock_ns`` steps back, every earlier reading lies in the future,
 punctual for the length of the step. A production server avoids this with its system's monotonic clock.
 """
 
-from __future__ import annotations
-
 from consensus_bench.contract import Context, State
 
 

@@ -20,8 +20,6 @@ do.
 This module only chooses the time and the target of an ordinary transfer, so it cannot affect safety.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Final
 
 from consensus_bench.contract import Cluster, Context, HandOver, Message, State

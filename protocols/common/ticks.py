@@ -1,7 +1,5 @@
 """Election timeouts that are counted in ticks, as in etcd (option ``tick_timeouts`` of Raft and Multi-Paxos)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.contract import ConfigError, Options, ns

@@ -8,8 +8,6 @@ that do not conflict. Execution ignores a dependency once its command is known n
 because an instance commits that command or a no-op, so its number must never be reused (numbering.py).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Hashable
 from typing import Annotated, ClassVar, TypeAlias

@@ -13,8 +13,6 @@ execution are therefore independent of batching.
 Figure and line numbers refer to the EPaxos* paper (see core.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

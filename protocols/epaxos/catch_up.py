@@ -7,8 +7,6 @@ every tick (heartbeat interval). If it is behind, it fetches one size-limited ch
 add to its backlog. Catch-up transfers only decisions and cannot affect safety.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 

@@ -50,8 +50,6 @@ half election timeout) detects failed peers and starts recoveries.
 docs/epaxos.md lists and justifies every departure from EPaxos*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from math import ceil
 from typing import Any, ClassVar, Final, Literal

@@ -13,8 +13,6 @@ A delegated request is like a client's retry at another replica, and the rest is
 this module cannot affect safety.
 """
 
-from __future__ import annotations
-
 from math import ceil
 from typing import TYPE_CHECKING, ClassVar, Final
 

@@ -4,8 +4,6 @@ The replica holds one *part* per extension: an object with that extension's stat
 them). The handlers here delegate to the parts, which cite the lines of the paper that they implement.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
 

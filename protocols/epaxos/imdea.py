@@ -1,7 +1,5 @@
 """EPaxos with its options set to behave as that of imdea-software/swiftpaxos. docs/options.md gives their sources."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from consensus_bench.protocols.epaxos.epaxos import EPaxos

@@ -8,8 +8,6 @@ so it cannot affect safety. Isolated replicas still hear each other's heartbeats
 isolation. Heartbeats wait for the disk, so a shorter timeout would mistake slow disks for isolation.
 """
 
-from __future__ import annotations
-
 from math import ceil
 from typing import ClassVar
 

@@ -13,8 +13,6 @@ approximates the order in which dependencies form, so a command rarely waits for
 The wait ends once that vote is later than the round-trip times predict, so a slow common replica is not critical.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from consensus_bench.contract import Cluster, Context, State

@@ -5,8 +5,6 @@ its dependencies (``deps``) and its sequence number (``seq``). OPODIS'25 is the 
 EPaxos paper; core.py has the references and an outline of the protocol.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract import Ballot, Command, Message, State

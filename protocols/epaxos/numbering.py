@@ -15,8 +15,6 @@ A fence that only some peers have confirmed may be abandoned, and then leaves no
 A number in the new epoch is the proof, because the first such number comes from the row's leader after its repair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The options of EPaxos' extensions. ``CoreOptions`` in core.py has those of the papers' protocol."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from consensus_bench.contract import ConfigError

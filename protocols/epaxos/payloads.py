@@ -8,8 +8,6 @@ That request costs two messages per command, which a saturated replica cannot af
 the recipients of each instance, not by its present quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 

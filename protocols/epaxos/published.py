@@ -26,8 +26,6 @@ Departures from the paper:
 5. A no-op conflicts with every command, as in EPaxos*. ``leader_excludes`` relies on this.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 

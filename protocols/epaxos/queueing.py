@@ -10,8 +10,6 @@ Safety does not depend on clocks, but recovery has less information: if the lead
 fail, the votes may be consistent with either having committed, and recovery blocks until one of the leaders returns.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, TypeAlias

@@ -16,8 +16,6 @@ and a batch message is equivalent to one ordinary message per key. A read theref
 key's writes, and retransmission is independent of batching.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Command, Context, Key, Message, State

@@ -16,8 +16,6 @@ recovery wait. ``Waiting`` messages break the deadlock when recoveries wait for 
 so it cannot mislead a later recovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar
 

@@ -3,8 +3,6 @@
 Recovery messages carry the command's payload, so the limit is in bytes (see common/flow_control.py).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State

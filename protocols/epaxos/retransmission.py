@@ -3,8 +3,6 @@
 Retransmission runs once per tick (heartbeat interval), within a byte budget (see common/flow_control.py).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 

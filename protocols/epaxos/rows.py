@@ -17,8 +17,6 @@ a withheld instance is not. Votes and recovery go by the log, which has every de
 dependency. As under the published order, a steady stream of conflicts can extend the second set forever.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Sequence
 

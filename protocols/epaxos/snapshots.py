@@ -12,8 +12,6 @@ instances are committed, and the recovery of a conflicting instance may still ne
 (``CorrectedRules.conflicting_outside``).
 """
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import TYPE_CHECKING, Final
 

@@ -4,8 +4,6 @@ One chunk per round trip would leave that link idle for half of the time. The se
 that lags than on one that keeps up, and its maximum throughput would depend on the size of a chunk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -5,8 +5,6 @@ requests pre-votes, and campaigns only if a phase-1 quorum, including itself, ha
 does not depend on this, because starting an election is always safe.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Context, Message, State

@@ -18,8 +18,6 @@ their timeouts after a leader change. Requests that arrived while no leader was 
 still go to the next leader.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, ClassVar
 
 from consensus_bench.contract import Ballot, Context, Message, State

@@ -4,8 +4,6 @@ It withholds proposals from a lagging peer, and sends them later as far as the l
 is missing from ``next_index``. An acceptor can vote on later slots, so it may have several gaps.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Command, Context, Message, State

@@ -3,8 +3,6 @@
 common/health.py measures and compares the replicas. This module supplies the times of the votes and the quorum sizes.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Context

@@ -17,8 +17,6 @@ can become leader during a lease, so the holder can serve reads from its state m
   through the log, which needs no lease. The grants cannot vouch for them: they may be older than the reads.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State

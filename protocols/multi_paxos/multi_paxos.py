@@ -4,8 +4,6 @@ This is the third tier: the *library options*. They imitate etcd as in raft/raft
 compared under the same habits. Each method overrides one step of extended.py, and changes nothing by default.
 """
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from consensus_bench.contract import Cluster, Context, TimerName

@@ -1,7 +1,5 @@
 """The options of Multi-Paxos, grouped by the tier that tests them. core.py has those of the first tier."""
 
-from __future__ import annotations
-
 from typing import Literal, Self
 
 import msgspec

@@ -11,8 +11,6 @@ the read began, a member of that quorum has accepted it, so the read observes it
 - With ``batch_size``, waiting reads share a query (``ReadBatch`` in common/batching.py).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import NOOP, Command, Context, Message, State

@@ -11,8 +11,6 @@ No clock is needed. With ``reads = "lease"``, a valid lease replaces the confirm
 With ``batch_size``, waiting reads share a round (``ReadBatch`` in common/batching.py).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State

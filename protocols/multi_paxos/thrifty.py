@@ -5,8 +5,6 @@ Safety is unaffected: an omitted Accept is equivalent to a lost message, and a C
 already chosen.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Command, Context, Message, State

@@ -20,8 +20,6 @@ client responses wait for the disk, so it tells its successor which may be outst
 re-elected during the stall, because a ballot must be durable before Prepare is sent.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, Context, HandOver, Message

@@ -9,8 +9,6 @@ last response, and the leader joins that schedule after ``retry_ms``. If a messa
 all, its call was only slow, and the sleep ends. A sleep is equivalent to network delay, so safety is unaffected.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State, ns

@@ -1,7 +1,5 @@
 """How much a leader sends each follower, and when. No safety rule depends on it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, State

@@ -4,8 +4,6 @@ common/health.py measures and compares the servers. This module supplies what is
 acknowledgements, the current members, and the entries that the successor needs to win its election.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Context

@@ -9,8 +9,6 @@ heartbeat, except that it counts as a message in flight. On a long link, notices
 load, as they do in hashicorp/raft.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from typing import TYPE_CHECKING, ClassVar
 

@@ -1,7 +1,5 @@
 """The Raft log, with support for compaction."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from operator import attrgetter
 

@@ -30,8 +30,6 @@ No configuration is appended during a leadership transfer, because the transfere
 election. The server that leads after the transfer continues the change.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 

@@ -17,8 +17,6 @@ A witness campaigns last, but it must campaign: if its log is the longest among 
 restriction lets no other server win.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Context, Message, State

@@ -15,8 +15,6 @@ responses wait for the disk, so it tells its successor which may be outstanding.
 during the stall, because a candidate's term must be durable before it requests votes.
 """
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Protocol classes defined in a notebook or script can be benchmarked, and loaded runs display a summary."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,6 +1,7 @@
 """The functions of the Python API: their examples, their results and their use in a notebook."""
 
 import doctest
+import inspect
 import json
 import os
 import re
@@ -226,3 +227,11 @@ def test_mypy_sees_the_signatures():
     command = [sys.executable, "-m", "mypy", *options, "-c", "\n".join(lines)]
     done = subprocess.run(command, env=os.environ | {"MYPYPATH": str(ROOT)}, capture_output=True, text=True)
     assert re.findall(r":(\d+): error", done.stdout) == ["3", "4", "5", "6"], done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("name", consensus_bench.__all__)
+def test_a_notebook_can_show_each_signature(name):
+    """``inspect.signature`` evaluates annotations, so a class that only type checkers import must be in quotes."""
+    public = getattr(consensus_bench, name)
+    members = inspect.getmembers(public, inspect.isfunction) if isinstance(public, type) else [(name, public)]
+    assert all(inspect.signature(member) for key, member in members if callable(member) and not key.startswith("_"))

@@ -1,7 +1,5 @@
 """Variants of the example protocol with one bug each, which random runs must find."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Helpers shared by the tests of the checkers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import product
 from pathlib import Path

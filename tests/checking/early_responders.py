@@ -1,7 +1,5 @@
 """Small protocols that respond before they commit: one that is correct, and others with one mistake each."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ A state is each acceptor's (maxBal, maxVBal, maxVal) and the set of all messages
 1, ballots count from 0; -1 is "none". docs/spec/Paxos.tla is the same specification in TLA+.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import combinations
 from typing import Any

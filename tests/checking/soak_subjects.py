@@ -1,7 +1,5 @@
 """Protocols with one defect each, of the kinds that the soak must find."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """Stateless replicas whose bugs show only in their effects."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``compare`` and ``run``: flags, scenario files, output and exit statuses."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Regression checks for CI: the ``diff`` command and the ``--limit`` flag."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``consensus-bench elections``: its files, and how it rejects bad input."""
 
-from __future__ import annotations
-
 import csv
 import json
 import re

@@ -1,7 +1,5 @@
 """``consensus-bench failover`` and ``report`` on its folder."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The commands ``list`` and ``completion``."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

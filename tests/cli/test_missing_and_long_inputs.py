@@ -1,7 +1,5 @@
 """A run repeats without its latency table, and an input that is slow or unreadable gets the true reason."""
 
-from __future__ import annotations
-
 import logging
 import shutil
 from functools import partial

@@ -1,7 +1,5 @@
 """docs/output.md documents every file and column that a command writes."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs the fast commands of the README and the manual's index, and validates the others. ``make readme`` runs all."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """``study``: flags, study files, output and exit statuses."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

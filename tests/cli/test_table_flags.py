@@ -1,7 +1,5 @@
 """Every command that reads a latency table reports the inferred format, and accepts and saves ``--table-*`` flags."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``consensus-bench topology``: what it prints and draws, and how it rejects bad input."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

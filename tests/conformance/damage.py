@@ -5,8 +5,6 @@ heals. If p1 votes as if it had acknowledged nothing, p1 and p2 commit different
 stays out of quorums, the cluster is unavailable until p0 returns and then recovers.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from fault_worlds import MATRIX, loaded

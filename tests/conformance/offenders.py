@@ -1,7 +1,5 @@
 """Protocols that each violate one rule of consensus_bench/contract. The conformance suite must detect all of them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The protocol configurations under test, and recordings of randomized runs for step-by-step replay."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Checks every protocol against the rules of consensus_bench/contract, using recordings of randomized runs."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import subprocess

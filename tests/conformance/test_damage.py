@@ -1,7 +1,5 @@
 """A corrupt or lost disk on one replica never causes the loss of a committed command."""
 
-from __future__ import annotations
-
 import pytest
 from checking_helpers import diagonal
 from damage import DAMAGES, HEALTHY, damaged, resumes_service

@@ -1,7 +1,5 @@
 """Reading text files."""
 
-from __future__ import annotations
-
 import pytest
 
 from consensus_bench.contract import ConfigError

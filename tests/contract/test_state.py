@@ -1,7 +1,5 @@
 """Cloning replica state."""
 
-from __future__ import annotations
-
 from consensus_bench.contract import State
 
 

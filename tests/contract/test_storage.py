@@ -1,7 +1,5 @@
 """The markers ``CORRUPT`` and ``LOST`` can be copied, pickled and stored in replica state."""
 
-from __future__ import annotations
-
 import copy
 import pickle
 

@@ -1,7 +1,5 @@
 """A subclass of a shipped protocol needs neither ``__slots__`` nor ``name`` unless it adds state."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The command line of ``python -m benchmarks``."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The package works from a wheel and from a clone without symbolic links."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Protocols with one defect each, which a comparison must detect."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from typing import Any

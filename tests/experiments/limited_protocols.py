@@ -1,7 +1,5 @@
 """Safe Raft variants with a throughput limit or without failover, which the benchmarks must detect."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from consensus_bench.contract import Cluster, Context, TimerName

@@ -1,7 +1,5 @@
 """A small scenario for tests, which runs in about a second."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An outage of some groups shows in the longest wait, although the other groups keep responding."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

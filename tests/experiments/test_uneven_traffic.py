@@ -1,7 +1,5 @@
 """Shares divide every rate. The expected values follow from the shares and from the CPU costs."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections import Counter

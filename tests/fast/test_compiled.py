@@ -1,7 +1,5 @@
 """The compiled engine behaves exactly like the SimPy engine. These tests need a build (``make fast``)."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Clusters of hosted replicas, simulated or driven event by event."""
 
-from __future__ import annotations
-
 from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.contract import Command
 from consensus_bench.measure.execution import run_and_check

@@ -1,7 +1,5 @@
 """``raft-etcd`` agrees with etcd's own Raft library. docs/validation.md lists the differences that remain."""
 
-from __future__ import annotations
-
 import pandas as pd
 import pytest
 

@@ -1,7 +1,5 @@
 """A faulty host gives a verdict or one clear error, and leaves no process behind."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Shipped hosts are built once into the user's cache. A script stands in for the toolchain."""
 
-from __future__ import annotations
-
 import os
 import re
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """What the author of a host is told when it crashes, is slow or is not deterministic."""
 
-from __future__ import annotations
-
 import json
 import threading
 from types import SimpleNamespace

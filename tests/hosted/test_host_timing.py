@@ -1,7 +1,5 @@
 """When a host reports its leadership, and when it is told of ticks and of the outcome of a snapshot."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

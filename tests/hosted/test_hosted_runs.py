@@ -1,7 +1,5 @@
 """The adapter serves every benchmark and the soak, shown with hosts in Python."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Written schedules for the shipped hosts, and the findings of docs/validation.md."""
 
-from __future__ import annotations
-
 import pytest
 from hosted_clusters import ALL, READS, WRITES, cluster, elect
 from stored_seeds import first_hit

@@ -1,7 +1,5 @@
 """A host whose leader stays leader after a restart needs one exemption, and is still checked for everything else."""
 
-from __future__ import annotations
-
 import pytest
 
 from consensus_bench.checking.random_runs.episodes import Episodes

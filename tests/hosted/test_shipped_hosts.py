@@ -1,7 +1,5 @@
 """The hosts of the real libraries. Each test is skipped without its toolchain."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A leader's maximum throughput: as the search finds it, and in closed form from the round trips and the profile."""
 
-from __future__ import annotations
-
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.run import searches
 from consensus_bench.measure.execution import measure

@@ -1,7 +1,5 @@
 """Laws of a leader's maximum throughput, over seeded random settings. No accident of the code may decide it."""
 
-from __future__ import annotations
-
 import math
 import os
 import random

@@ -1,7 +1,5 @@
 """With large values, the maximum of a protocol without a leader is what its links carry."""
 
-from __future__ import annotations
-
 import pytest
 from leader_maxima import findings_of, search_for
 

@@ -4,8 +4,6 @@ A replica's random streams follow its number, so results may differ by the noise
 timeouts keeps that noise far below the client timeout, which a client pays if it enters at a crashed replica.
 """
 
-from __future__ import annotations
-
 import pytest
 from blank_figures import skip_reports
 from checking_helpers import slow_except

@@ -4,8 +4,6 @@ Its means are the means of theirs, and its percentiles lie within the range of t
 fault's target here, so that a closed loop completes far more operations with some seeds than with others.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 import numpy as np

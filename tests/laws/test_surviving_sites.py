@@ -3,8 +3,6 @@
 The libraries' presets are exempt: they do not resubmit requests, and neither does Multi-Paxos with ``epochs``.
 """
 
-from __future__ import annotations
-
 import pytest
 from fault_worlds import loaded
 from worlds import geography

@@ -1,7 +1,5 @@
 """The examples in the pages on options, faults and the checkers work as documented."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The protocol guide and the extension points in docs/architecture.md work as documented."""
 
-from __future__ import annotations
-
 import importlib.util
 import json
 import os

@@ -3,8 +3,6 @@
 test_mutants.py describes the class attributes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
 from typing import Any

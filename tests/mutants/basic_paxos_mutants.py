@@ -4,8 +4,6 @@ test_mutants.py describes the class attributes. There is no mutant in which two 
 is harmless here: an acceptor promises each ballot once, so only one proposer gets a majority.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, ClassVar, Final

@@ -10,8 +10,6 @@ The leader replicates at once, so a client needs no sync request. Gets take the 
 needed. The log is that of docs/examples/mini_raft.py.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -3,8 +3,6 @@
 test_mutants.py describes the class attributes.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

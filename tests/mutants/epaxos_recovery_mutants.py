@@ -3,8 +3,6 @@
 test_mutants.py describes the class attributes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, ClassVar
 

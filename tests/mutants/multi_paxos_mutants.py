@@ -4,8 +4,6 @@ test_mutants.py describes the class attributes. ``with_part`` turns a subclass o
 a protocol that uses it.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Mapping

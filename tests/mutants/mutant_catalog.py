@@ -1,7 +1,5 @@
 """The mutants of all protocols."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 

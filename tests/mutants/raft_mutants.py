@@ -4,8 +4,6 @@ Citations give the violated rule in the Raft paper or Ongaro's thesis. test_muta
 ``with_part`` turns a subclass of a component, such as ``Repair``, into a protocol that uses it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

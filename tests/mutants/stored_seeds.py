@@ -6,8 +6,6 @@ the new seeds in seeds.json, run this file; any arguments go to pytest:
     python tests/mutants/stored_seeds.py
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -5,8 +5,6 @@ searches in the CSV file are repeated in full, for the mutant and for the correc
 again, run its command from the CSV file with ``--trace tests/mutants/executions/PROTOCOL-MUTANT.json``.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import shlex

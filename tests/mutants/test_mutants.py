@@ -11,8 +11,6 @@ Each ``<protocol>_mutants.py`` has a tuple ``MUTANTS`` of subclasses that each h
 A tuple ``UNSCORED`` holds mutants that are tested alike, but have no row in the mutation scores of results/ yet.
 """
 
-from __future__ import annotations
-
 import importlib
 import sys
 from functools import cache, partial

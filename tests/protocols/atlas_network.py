@@ -1,7 +1,5 @@
 """An Atlas cluster that a test drives event by event."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An EPaxos cluster whose messages and timers are driven explicitly by the test. Writes are durable immediately."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A simulation with slow or cut-off replicas, and what its clients saw."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from consensus_bench.measure.execution import run_and_check

@@ -3,8 +3,6 @@
 Most schedules contest slot 0, in which replica 0 suggests A. A and B write the key that READ and READ2 read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any
 

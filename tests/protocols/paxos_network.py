@@ -1,7 +1,5 @@
 """A cluster that a test drives event by event. Writes are durable immediately unless the test stalls the disk."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Raft servers that restart on a damaged disk."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

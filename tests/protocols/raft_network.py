@@ -1,7 +1,5 @@
 """A Raft cluster that a test drives event by event, and event schedules that expose deliberate bugs (mutants)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Raft and Multi-Paxos clusters on each read path, driven event by event."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

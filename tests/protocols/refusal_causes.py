@@ -1,7 +1,5 @@
 """Classifies the notes "refused: REASON" with which a replica rejects an admin command."""
 
-from __future__ import annotations
-
 import re
 from enum import Enum
 

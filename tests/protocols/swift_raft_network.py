@@ -3,8 +3,6 @@
 Each schedule starts with replica 0 as the leader, and the first majority as the fast quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any
 

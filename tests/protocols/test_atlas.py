@@ -3,8 +3,6 @@
 Without delays, the fast quorum of a coordinator is itself and the lowest other replicas. A and B conflict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from functools import reduce
 from itertools import combinations

@@ -3,8 +3,6 @@
 The invariants run after every step. Unlike those of test_atlas.py, these schedules also say how soon commands commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from itertools import permutations
 from typing import Any

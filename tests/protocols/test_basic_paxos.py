@@ -1,7 +1,5 @@
 """One test per rule of Paxos Made Simple (PMS, Lamport 2001), and schedules that kill the mutants."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import basic_paxos_mutants as mutants

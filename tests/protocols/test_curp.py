@@ -1,7 +1,5 @@
 """tests/mutants/curp.py and its mutants under written schedules. Each starts with replica 0 as the leader."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Written schedules for pre-vote rejections that wait for the disk, repeated delegations and stale echoes."""
 
-from __future__ import annotations
-
 import pytest
 from epaxos_cluster import EPaxosCluster, put
 from paxos_network import Network, damage_disk

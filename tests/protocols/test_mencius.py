@@ -1,7 +1,5 @@
 """Mencius under written schedules and the model checker. tests/simulation/test_mencius_runs.py simulates it."""
 
-from __future__ import annotations
-
 import mencius_mutants as mutants
 import pytest
 from mencius_network import (

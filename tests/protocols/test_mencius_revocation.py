@@ -1,7 +1,5 @@
 """Revocations in Mencius crossed with each other, restarts, stale messages and broken links, under the invariants."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from itertools import permutations
 from typing import Any

@@ -3,8 +3,6 @@
 tests/simulation/test_swift_raft_runs.py simulates it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

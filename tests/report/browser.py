@@ -1,7 +1,5 @@
 """Runs pages in headless Chromium."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

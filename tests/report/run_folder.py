@@ -1,7 +1,5 @@
 """Builds a synthetic run folder in the format that ``compare`` writes."""
 
-from __future__ import annotations
-
 import json
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """In Chromium, pointing at any chart of a page shows the numbers of its rows, or else of its CSV file."""
 
-from __future__ import annotations
-
 import math
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Tests of ``reproduce``: simulated against analytical values, validation of experiment files, and the run folder."""
 
-from __future__ import annotations
-
 import json
 import math
 import tomllib

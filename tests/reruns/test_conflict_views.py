@@ -1,7 +1,5 @@
 """A timed scene explains EPaxos' slow path and draws the conflicting command, and the tail follows the verdict."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

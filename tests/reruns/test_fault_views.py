@@ -1,7 +1,5 @@
 """The views of failover trials and of the scenarios that ``soak`` saves show what those runs did."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

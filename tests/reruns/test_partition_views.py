@@ -1,7 +1,5 @@
 """The player draws partitions, their healing, and the entries that are then overwritten."""
 
-from __future__ import annotations
-
 from itertools import permutations, product
 
 import pytest

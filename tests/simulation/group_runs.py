@@ -1,7 +1,5 @@
 """Verified runs of protocols with groups, from scenario keys or drawn at random."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Atlas in the simulator: its closed form, its fast path, and the faults that it survives."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Backpressure ignores catch-up, still bounds the queues of links, and paces the requests queued during an outage."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """The clock of either engine orders events and runs processes exactly like a plain SimPy environment."""
 
-from __future__ import annotations
-
 import math
 import random
 from typing import Any

@@ -14,8 +14,6 @@ replica and two others, so a commit takes the RTT to the second nearest peer. Al
     EU     156 + 85 = 241    250             90, 156            156
 """
 
-from __future__ import annotations
-
 import random
 
 import numpy as np

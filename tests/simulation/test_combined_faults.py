@@ -1,7 +1,5 @@
 """A second fault does not undo the way in which a protocol copes with the first."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Size-dependent costs, bandwidth limits, zero-delay timers and backpressure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

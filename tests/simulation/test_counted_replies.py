@@ -1,7 +1,5 @@
 """Clients that count replies, and the check of their writes, in the simulator."""
 
-from __future__ import annotations
-
 import pytest
 from early_responders import DirectAcks, spec
 from worlds import MS, geography, uniform

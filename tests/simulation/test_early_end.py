@@ -1,7 +1,5 @@
 """A trial that ends after its recovery is the same trial with a shorter duration."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -1,7 +1,5 @@
 """After an outage, clients stay at, or return to, the nearest replica that can serve them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """Many groups on shared machines: identity with one group, closed forms, faults and verification."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import numpy as np

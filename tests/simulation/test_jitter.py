@@ -1,7 +1,5 @@
 """A link's delay follows the configured distribution over time and is independent of traffic."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -3,8 +3,6 @@
 The TCP window is a tenth of the default, so a link with a round trip of 300 ms carries 36 writes of 32 kB per second.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import product
 from typing import Any, NamedTuple

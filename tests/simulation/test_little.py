@@ -4,8 +4,6 @@ The runs use five AWS regions without jitter or costs. After the crash, quorum s
 replica's clients use the nearest survivor, and the new leader may be better or worse placed.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

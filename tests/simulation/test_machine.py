@@ -1,7 +1,5 @@
 """Links, CPU, NIC, disk and timers, checked against explicit models."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Mencius in the simulator: its closed form, the latency of concurrent commands, and the faults that it survives."""
 
-from __future__ import annotations
-
 from random import Random
 
 import msgspec

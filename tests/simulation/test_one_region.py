@@ -1,7 +1,5 @@
 """When the disk is slower than the network, a single client's latency is a known number of fsyncs and RTTs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Under overload the leader's queue grows, and it drains when the load ends."""
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 import pytest

@@ -1,7 +1,5 @@
 """Clients react to a restarted replica in the same way under every protocol."""
 
-from __future__ import annotations
-
 import pytest
 from checking_helpers import diagonal
 from fault_worlds import PROTOCOLS, loaded

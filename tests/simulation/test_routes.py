@@ -1,7 +1,5 @@
 """The routes of requests and responses, and crashes that close their connections."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

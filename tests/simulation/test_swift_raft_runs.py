@@ -1,7 +1,5 @@
 """The example docs/examples/swift_raft.py in the simulator: its closed form, its fast quorum and its failovers."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from random import Random
 from typing import Any

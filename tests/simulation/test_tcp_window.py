@@ -1,7 +1,5 @@
 """A link carries at most one TCP window per round trip."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Large snapshots are charged at their real size, and streamed beside the other traffic."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """Synthetic workloads are deterministic and have the configured distributions."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections import Counter
 from itertools import islice, pairwise

@@ -1,7 +1,5 @@
 """Complete runs of the registered protocols: event counts, determinism, identical workloads, crash and restart."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

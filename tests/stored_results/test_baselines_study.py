@@ -1,7 +1,5 @@
 """The comparison of five protocols in results/baselines."""
 
-from __future__ import annotations
-
 import shutil
 
 import pandas as pd

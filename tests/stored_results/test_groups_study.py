@@ -1,7 +1,5 @@
 """The study "EPaxos or sharded Raft?" in docs/groups.md."""
 
-from __future__ import annotations
-
 import shutil
 
 import pandas as pd

@@ -1,7 +1,5 @@
 """The example study that draws the map by load, and its committed result in results/map."""
 
-from __future__ import annotations
-
 import shutil
 import tomllib
 

@@ -1,7 +1,5 @@
 """The generators in tools/results produce correct tables, and results/ stays small."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

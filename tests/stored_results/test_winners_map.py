@@ -1,7 +1,5 @@
 """The map of Raft against EPaxos in results/winners."""
 
-from __future__ import annotations
-
 import shutil
 from itertools import combinations, product
 

@@ -1,7 +1,5 @@
 """``topologies/add.py`` converts latency exports to a built-in matrix."""
 
-from __future__ import annotations
-
 import json
 import runpy
 import tomllib

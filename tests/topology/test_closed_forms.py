@@ -1,7 +1,5 @@
 """Closed-form latencies against worked examples: two published topologies and small synthetic matrices."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Parsing of site lists: cities, zones and invalid names."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Distances, speed-of-light bounds and triangle inequality violations."""
 
-from __future__ import annotations
-
 import pytest
 
 from consensus_bench.inputs.latency.loading import load_topology, topology_names

@@ -1,7 +1,5 @@
 """Format inference for latency tables, ambiguous input and overrides."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from itertools import combinations

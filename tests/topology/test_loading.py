@@ -1,7 +1,5 @@
 """Loading of built-in matrices, user tables and ping output."""
 
-from __future__ import annotations
-
 import csv
 import math
 import re

@@ -1,7 +1,5 @@
 """Parsing of ping, fping and mtr output from several operating systems, with repeated runs and packet loss."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

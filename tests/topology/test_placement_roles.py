@@ -1,7 +1,5 @@
 """The placement search with witnesses, learners, read modes and limits."""
 
-from __future__ import annotations
-
 from itertools import combinations
 from math import inf
 

@@ -1,7 +1,5 @@
 """Parsing of price tables."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Property test: a random matrix in any format, with unrelated text added, is either read exactly or rejected."""
 
-from __future__ import annotations
-
 import csv
 import gzip
 import io

@@ -1,7 +1,5 @@
 """The summary of a matrix: links, asymmetries, and latencies per leader."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Equivalent latency tables in many formats, and rejection of ambiguous ones."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

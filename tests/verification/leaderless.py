@@ -1,7 +1,5 @@
 """Deliberately unsafe leaderless protocols whose dependencies are sets of instances."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

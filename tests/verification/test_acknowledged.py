@@ -1,7 +1,5 @@
 """The check of acknowledged writes against the order of execution."""
 
-from __future__ import annotations
-
 import pytest
 
 from consensus_bench.contract import NOOP, Command

@@ -1,7 +1,5 @@
 """Replicas must agree on a command's dependencies too. The simulator, model checker and random runs all check this."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from pathlib import Path
 from typing import Any

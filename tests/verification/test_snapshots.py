@@ -1,7 +1,5 @@
 """The verifier's checks on taking and installing snapshots."""
 
-from __future__ import annotations
-
 import pytest
 from text_checks import in_order
 

@@ -3,8 +3,6 @@
 The checks find crashes, refusals and broken text. Only reading the output finds wrong answers.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 import sys

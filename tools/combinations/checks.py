@@ -1,7 +1,5 @@
 """Runs a generated command and what its user would do next, and notes what looks wrong."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

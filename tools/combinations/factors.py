@@ -1,7 +1,5 @@
 """The settings that generated commands vary. {first}, {second} and {last} stand for sites of the chosen cluster."""
 
-from __future__ import annotations
-
 from typing import Final
 
 

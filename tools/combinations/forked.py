@@ -1,7 +1,5 @@
 """Runs commands in forks of one warm process, with a limit on their CPU time."""
 
-from __future__ import annotations
-
 import gc
 import os
 import pkgutil

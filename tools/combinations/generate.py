@@ -1,7 +1,5 @@
 """Generates plausible command lines from a seed. Each changes a few factors and leaves the rest at their defaults."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator
 from itertools import combinations, cycle

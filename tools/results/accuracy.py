@@ -1,7 +1,5 @@
 """The simulation's errors by system and by protocol, from the results etcd-load, hashicorp, live and reproduce."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Plots the time and the number of ballots that dueling proposers need, by backoff."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The pools of runs that the result ``calibration`` resamples. Each has the default settings and many seeds."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Keep results/ small: use palette images, repack the operations, and keep only some counterexample diagrams."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -4,8 +4,6 @@ The part "measure" runs the etcd on the PATH, and delays each sync of its log by
 The part "simulate" needs Go. The part "render" rewrites the table in docs/validation.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from contextlib import suppress

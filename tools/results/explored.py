@@ -5,8 +5,6 @@ does, the search starts from a prefix of the mutant's trace in tests/mutants/exe
 checked from the same prefix as a control. Interrupted runs resume from results/runs/.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Mapping, Sequence

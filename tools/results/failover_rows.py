@@ -1,7 +1,5 @@
 """The rows on detection, election and recovery in the published tables of failover."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Final

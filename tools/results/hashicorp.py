@@ -3,8 +3,6 @@
 The library runs in the Go program in tools/hashicorp. Only ``measure`` needs Go.
 """
 
-from __future__ import annotations
-
 import argparse
 import csv
 import json

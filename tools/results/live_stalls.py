@@ -1,7 +1,5 @@
 """Compares how a real etcd and ``raft-etcd`` react to a stall of the leader's disk. live.py runs the trials."""
 
-from __future__ import annotations
-
 from math import comb
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Generate results/liveness: dueling proposers by backoff, and EPaxos' response time under open-loop load."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import combinations
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Access to tests/mutants, and the command line of the two mutation score generators."""
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import inspect

@@ -1,7 +1,5 @@
 """Execute the Jupytext sources in results/ and write each as a notebook."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from base64 import b64decode, b64encode

@@ -1,7 +1,5 @@
 """Paths, Markdown helpers and argument parsing shared by the scripts that generate results/."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Generate results/protection: latency and throughput with and without individual safety rules."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Update the figures in README.md, and in the pages that continue it, from results/."""
 
-from __future__ import annotations
-
 from io import StringIO
 
 from rich.console import Console

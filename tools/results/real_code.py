@@ -3,8 +3,6 @@
 These are the runs behind three rows of ``compare --protocols raft-etcd,epaxos-imdea --clients 10 --runs 9``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final

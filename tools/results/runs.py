@@ -1,8 +1,6 @@
 """Runs simulations for the pages in results/. A failed check raises an error, so no page shows numbers from that
 run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

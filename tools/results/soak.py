@@ -3,8 +3,6 @@
 Interrupted runs resume from results/runs/. The exit status is 1 on a violation.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

@@ -3,8 +3,6 @@
 It changes nothing in results/. The exit status is 1 if a study must be regenerated.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 import tomllib

@@ -1,7 +1,5 @@
 """Generate the table in results/explored/counts.md. The largest search takes minutes and 4 GB of memory."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import subprocess

@@ -4,8 +4,6 @@ Each configuration in ``capacity.csv`` must sustain 85 % of its estimate, but no
 in results/sustained, and needs several GB of memory. Use the compiled engine.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from pathlib import Path

@@ -11,8 +11,6 @@ results/runs/.
 A mutant of lease reads runs only the scenarios with lease reads of a default soak, with the options that they draw.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from contextlib import suppress

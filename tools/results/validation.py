@@ -1,7 +1,5 @@
 """Update the tables of published results in docs/validation.md, and the pooled errors, from results/reproduce."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Fill the manual's worked pages from results/worked. A decision that the results do not support is an error."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The generated texts of docs/etcd-capacity.md."""
 
-from __future__ import annotations
-
 from tools.results.worked_commands import EXAMPLES, REGIONS, ZONES
 from tools.results.worked_text import item, paragraph, require, stored_table, stored_values
 

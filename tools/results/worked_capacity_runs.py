@@ -1,7 +1,5 @@
 """The searches, the trials and the figure of docs/etcd-capacity.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final

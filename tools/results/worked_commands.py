@@ -1,7 +1,5 @@
 """The commands of the worked pages, and how to run them as a reader would."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """The trials and the figure of docs/raft-or-multi-paxos.md."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

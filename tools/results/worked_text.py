@@ -1,7 +1,5 @@
 """Reads results/worked, and formats its excerpts and sentences for the worked pages."""
 
-from __future__ import annotations
-
 import json
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Hands the rendered pages to MkDocs, which adds the theme, the navigation and the search."""
 
-from __future__ import annotations
-
 from functools import cache
 from html import escape
 from pathlib import Path

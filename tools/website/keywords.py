@@ -1,7 +1,5 @@
 """Steers the site's search: the words by which visitors look for a page, and the pages that should rank low."""
 
-from __future__ import annotations
-
 from typing import Final
 
 KEYWORDS: Final = {

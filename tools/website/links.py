@@ -1,7 +1,5 @@
 """Fails if the site has a dead link or loads from another host. Usage: ``python -m tools.website.links FOLDER``."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from urllib.parse import unquote, urlsplit

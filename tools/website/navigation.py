@@ -1,7 +1,5 @@
 """Derives the site's navigation from the manual's index, so that the pages are listed only once."""
 
-from __future__ import annotations
-
 import posixpath
 from pathlib import Path
 from typing import Final

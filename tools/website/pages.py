@@ -3,8 +3,6 @@
 Markdown is rendered as CommonMark, as on GitHub: the dialect of MkDocs would misread lists and code blocks.
 """
 
-from __future__ import annotations
-
 import posixpath
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Takes the manual's pictures of the report, the plan and the game, into docs/pictures. It needs Chromium."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

@@ -11,8 +11,6 @@ is therefore detected on an abstract state: roles, votes, commit indexes, relati
 up-to-date.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any, Final
 

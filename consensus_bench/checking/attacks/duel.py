@@ -7,8 +7,6 @@ Ballots grow without bound, so no state repeats exactly. However, the protocol d
 recurs with the same offset added to every round, the steps in between can repeat forever.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any, Final
 

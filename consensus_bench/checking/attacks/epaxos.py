@@ -1,7 +1,5 @@
 """Attacks on EPaxos: each removes one rule of execution order, durability or recovery, and shows what breaks."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from consensus_bench.checking.attacks.attack import Attack

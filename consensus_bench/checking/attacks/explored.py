@@ -4,8 +4,6 @@ As a *control*, the correct protocol is model-checked within the same bounds, up
 counterexample's schedule is then replayed on the correct protocol.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

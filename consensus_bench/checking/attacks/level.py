@@ -1,7 +1,5 @@
 """Declares an attack as a level of the game (docs/play.md)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Attacks on Multi-Paxos: each removes one rule, mostly about leader changes, and shows what breaks."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

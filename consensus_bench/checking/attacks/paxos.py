@@ -3,8 +3,6 @@
 The model checker's bounds are the smallest that are known to contain a counterexample.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from consensus_bench.checking.attacks.attack import HOLDS, LIVENESS, Attack, at_steps

@@ -3,8 +3,6 @@
 PreVote and CheckQuorum are disabled, because they can mask the effect of a missing rule.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from consensus_bench.checking.attacks.attack import LIVENESS, Attack, at_steps

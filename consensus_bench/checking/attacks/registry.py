@@ -1,7 +1,5 @@
 """Looks up and runs attacks: experiments that remove one assumption from a protocol to show what breaks."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from typing import Final

@@ -5,8 +5,6 @@ lost if, for every seed, no operation completes in the last ``silence_s`` second
 bounded run, not a proof.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

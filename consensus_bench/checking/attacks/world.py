@@ -4,8 +4,6 @@ Each attack removes one assumption to show what breaks. Faults are written as ``
 (docs/faults.md).
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The bounds of a search: cluster size, workload and fault budget."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Annotated, Any, ClassVar, Literal
 

@@ -1,7 +1,5 @@
 """The model checker's entry point: explores one configuration and reports the result with any counterexample."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Generator, Iterable
 from contextlib import closing

@@ -11,8 +11,6 @@ A cycle search cannot find this livelock, because committed commands accumulate 
 the state repeats: the uncommitted instances and the messages in flight.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any, Final
 

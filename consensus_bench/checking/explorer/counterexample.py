@@ -1,7 +1,5 @@
 """Turns a violating state into a shortest counterexample trace."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from itertools import pairwise

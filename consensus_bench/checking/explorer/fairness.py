@@ -13,8 +13,6 @@ Transitions that were pruned for exceeding the search bounds count as enabled an
 also fair in the unpruned graph.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Final, Literal, TypeAlias

@@ -11,8 +11,6 @@ With ``Replica.responds_on_quorum``, commits and responses continue too, until o
 The package's docstring explains why this is sound.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Hashable
 from typing import Any, Final, TypeAlias

@@ -5,8 +5,6 @@ stores the results of clients' commands, so the model checker adds a *tag*: a du
 Protocols store and forward the tag like any other result. ``without_tag`` removes it.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from typing import Any, Final, TypeAlias
 

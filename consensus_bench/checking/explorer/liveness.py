@@ -8,8 +8,6 @@ shift are merged. A state is pruned if its highest and lowest rounds differ by `
 The network neither loses nor duplicates messages. On unordered links, identical messages in flight are merged.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """The settings of ``liveness``."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, ClassVar, Literal
 
 import msgspec

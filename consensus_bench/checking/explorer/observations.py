@@ -4,8 +4,6 @@ An observation lists, for each incarnation (from a start to the next crash), wha
 has executed in which order. Observations are interned as integers.
 """
 
-from __future__ import annotations
-
 from typing import Any, TypeAlias
 
 from consensus_bench.checking.explorer.handlers import Event

@@ -4,8 +4,6 @@ This reaches states that are too deep for a search from the initial state. The p
 bounds, and its messages can still be delivered, except those that it drops.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """Finds a shortest execution that satisfies a reachability property."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import TypeAlias
 

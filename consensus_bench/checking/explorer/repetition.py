@@ -5,8 +5,6 @@ states as equal if their ballot rounds differ only by a constant shift. This run
 tests that simplification.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Any
 

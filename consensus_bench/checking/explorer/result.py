@@ -1,7 +1,5 @@
 """Data types of the model checker's search: cached transitions and the final result."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -10,8 +10,6 @@ Each property concerns one replica, a pair or the environment. It therefore suff
 first appears, instead of checking every state.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterator, Mapping, Sequence

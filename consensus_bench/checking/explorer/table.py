@@ -4,8 +4,6 @@ A global state is a 64-bit integer with a bit field per replica, and one for fau
 *environment*). A transition is stored as a *difference*: the number to add to a state to get its successor.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final, TypeAlias
 

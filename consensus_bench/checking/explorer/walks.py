@@ -1,7 +1,5 @@
 """Seeded random walks, for state spaces that are too large to search exhaustively."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Final

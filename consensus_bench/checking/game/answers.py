@@ -1,7 +1,5 @@
 """Handles the requests of the game's page. Each holds the whole game as text, so nothing is kept between them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

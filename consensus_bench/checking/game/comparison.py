@@ -1,7 +1,5 @@
 """Repeats a win on the intact protocol, up to the rule that prevents it."""
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Plays a file of moves."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from consensus_bench.checking.game.game import Game, named_stage, play_script

@@ -1,7 +1,5 @@
 """Plays moves on the real protocol classes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterable, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Searches for a win from the current position. Each win is confirmed by playing it."""
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left
 from collections import Counter

@@ -1,7 +1,5 @@
 """Judges the duel, which is won by a schedule that can repeat forever without choosing a value."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable
 

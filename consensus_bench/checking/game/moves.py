@@ -1,7 +1,5 @@
 """The text format of moves (docs/play.md#moves-as-text). Reading it runs no code."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

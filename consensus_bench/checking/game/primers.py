@@ -1,7 +1,5 @@
 """What the page tells a reader about each protocol, and about the messages and timers that a lecture leaves out."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Says what a game has decided so far."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from consensus_bench.checking.harness.execution import Execution

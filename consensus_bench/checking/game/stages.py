@@ -1,7 +1,5 @@
 """Lists what can be played: the levels that the attacks declare, and free play on any protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache, partial
 from importlib.metadata import entry_points

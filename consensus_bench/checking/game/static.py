@@ -3,8 +3,6 @@
 Usage: ``python -m consensus_bench.checking.game.static FOLDER``. It downloads from npm and PyPI.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Counts the promises and votes that a replica has collected. It reads messages, so it needs no protocol's state."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -9,8 +9,6 @@ replicas disagree only if a third ballot has put another value in between. So ea
 Messages are known only by their fields ``instance`` and ``ballot``. A ballot's second component names its proposer.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from consensus_bench.checking.harness.durability import durable_view, is_quorum

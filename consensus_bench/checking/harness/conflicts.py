@@ -11,8 +11,6 @@ This applies to protocols whose positions are (replica, number) and whose ``Entr
 highest number that the command depends on. The summary of a soak says if it could not check a protocol.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from consensus_bench.checking.harness.world import World

@@ -13,8 +13,6 @@ A replica with a damaged disk does not vote until it is repaired, so it counts a
 none. The module ``invariants`` has the checks that span a whole run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import le
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The events that make up an execution."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

@@ -5,8 +5,6 @@ issued after that are lost in the next crash. This code is deliberately independ
 counterexamples are confirmed here before they are reported.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TypeAlias

@@ -1,7 +1,5 @@
 """Formats protocol values for traces. The output is compact and independent of ``PYTHONHASHSEED``."""
 
-from __future__ import annotations
-
 import re
 from ast import literal_eval
 from collections import Counter

@@ -5,8 +5,6 @@ timeouts, crashes, disk stalls and clock readings. CPU, disk and network delays 
 0 in trace order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any, Final
 

@@ -11,8 +11,6 @@ The check needs only requests, commits and ``Replica.view()``. It applies to any
 ``Context.commit``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from consensus_bench.checking.harness.conflicts import PROBE_CLIENT, proposal_of

@@ -20,8 +20,6 @@ position. The checks inspect replicas through ``Replica.view()``, so they apply 
 leaders are skipped if the protocol has none, and so are those that it lists in ``Replica.exempt_from``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Records a correct execution for teaching: an election, if the protocol has one, and the commit of one command."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """A network with explicit message delivery, for scripted schedules, lessons and the game."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Callable, Collection, Hashable, Sequence
 from typing import Any, Final

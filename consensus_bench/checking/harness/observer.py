@@ -1,7 +1,5 @@
 """Hooks and counters for watching a run in the harness."""
 
-from __future__ import annotations
-
 import msgspec
 
 from consensus_bench.checking.harness.trace import Damage

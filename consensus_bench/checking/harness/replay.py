@@ -1,7 +1,5 @@
 """Replays a trace: exactly, or as closely as a changed protocol allows."""
 
-from __future__ import annotations
-
 import msgspec
 
 from consensus_bench.checking.harness.durability import DURABILITY

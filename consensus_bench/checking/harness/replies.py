@@ -1,7 +1,5 @@
 """Replies to clients (``Context.reply``) in the checkers, and the responses to which they can lead."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeAlias
 

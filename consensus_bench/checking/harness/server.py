@@ -1,7 +1,5 @@
 """A replica with its disk and state machine, as used by the harness."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from typing import Any
 

@@ -4,8 +4,6 @@ Diagrams read only these, so they need neither the protocol's code nor the text 
 or an array that starts with its tag, such as ``["ballot", 2, 1, 0]``. declarations.py makes them.
 """
 
-from __future__ import annotations
-
 from typing import Final, TypeAlias
 
 import msgspec

@@ -1,7 +1,5 @@
 """The network between the replicas and clients that count replies, in a random run."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Final
 

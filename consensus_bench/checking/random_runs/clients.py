@@ -1,7 +1,5 @@
 """The clients of a randomized test. They generate requests and record the history for the linearizability check."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Iterable
 from random import Random

@@ -9,8 +9,6 @@ Two replicas take turns as leader, without regard to message types:
 Clients often reach every replica, so they may have early responses to any of these writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import partial
 from typing import Final

@@ -12,8 +12,6 @@ to need a second exchange before it proposes, to rule out a fast-path decision. 
 The storyline knows messages only by their fields ``instance`` and ``ballot``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

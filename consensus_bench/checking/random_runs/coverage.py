@@ -12,8 +12,6 @@ guidance no better than chance. The features do not depend on a protocol's inter
 position, leadership, ballot order, damaged disks and the stale messages that were delivered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator
 from functools import partial
 from random import Random

@@ -5,8 +5,6 @@ responder crashes at its response, and a bare quorum of the others completes a w
 exposes an acknowledged one that the recovery has lost or misplaced.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.checking.random_runs.storylines import MAX_ROUNDS, POWER_FAILURE, Storylines

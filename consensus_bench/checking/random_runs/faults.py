@@ -1,7 +1,5 @@
 """Fault rates and client load for random runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from random import Random
 from types import SimpleNamespace

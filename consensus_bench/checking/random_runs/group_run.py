@@ -4,8 +4,6 @@ In an *episode*, one replica (the *initiator*) exchanges messages with a *group*
 whether or not they arrive, and may be redelivered later. The ``episodes`` module decides how each episode starts.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any, Final
 

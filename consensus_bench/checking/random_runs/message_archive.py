@@ -1,7 +1,5 @@
 """Keeps every message of a random run, so that it can be delivered again in a later episode (message exchange)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

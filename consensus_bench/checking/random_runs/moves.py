@@ -3,8 +3,6 @@
 No move depends on a message type or on a timer's name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Any, Final
 

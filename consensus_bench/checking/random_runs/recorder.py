@@ -7,8 +7,6 @@ visible difference is that clients may receive responses earlier. The converted 
 violation; if it does not, no trace is produced.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress

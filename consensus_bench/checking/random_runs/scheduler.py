@@ -4,8 +4,6 @@ Messages are reordered, lost, duplicated and delayed by partitions. Timers fire 
 replicas crash and recover.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Runs a protocol under many random schedules."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

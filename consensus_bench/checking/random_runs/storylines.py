@@ -14,8 +14,6 @@
 None depends on a protocol's message types or timers.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """A human-readable log of a random run."""
 
-from __future__ import annotations
-
 from consensus_bench.checking.harness.observer import Observer
 from consensus_bench.contract import Effect, ReplicaId
 from consensus_bench.contract.context import describe

@@ -1,7 +1,5 @@
 """Gives the steps of an EPaxos trace their reasons: conflicts, the choice of a path, and waits for dependencies."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Formats the typed values of a trace: in full for the list of steps, and as short labels for diagrams."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Finds the step at which a broken variant first departs from the intact protocol under the same schedule."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

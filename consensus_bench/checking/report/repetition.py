@@ -3,8 +3,6 @@
 A message that is still in flight at the end of a row is dashed, and continues at the left edge of the next row.
 """
 
-from __future__ import annotations
-
 from math import ceil
 from typing import TYPE_CHECKING, Final
 

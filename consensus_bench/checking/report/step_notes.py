@@ -1,7 +1,5 @@
 """The annotations of a step in a space-time diagram: its event, and its effect on the replica's state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The static diagram that a notebook shows in place of the player, where scripts do not run."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 from consensus_bench.checking.harness.trace import Trace

@@ -1,7 +1,5 @@
 """Measures text and finds free space for the labels of a diagram. All lengths are in inches."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """Turns a trace into a scene for the player. It reads only what the trace records, and runs no protocol."""
 
-from __future__ import annotations
-
 import textwrap
 from collections import defaultdict
 from collections.abc import Collection, Sequence

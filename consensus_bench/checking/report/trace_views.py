@@ -1,7 +1,5 @@
 """The scenes of a broken variant, of a stored trace, which is also replayed, and of a correct run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from consensus_bench.checking.attacks.attack import Attack

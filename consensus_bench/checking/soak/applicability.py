@@ -1,7 +1,5 @@
 """What a protocol must declare for each liveness scenario and invariant of a soak to apply to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple
 

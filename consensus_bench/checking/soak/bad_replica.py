@@ -4,8 +4,6 @@ The bad replica is the scenario's first site. Its faults begin together and last
 open loop, so the bound on latency is also one on throughput. docs/soak.md states the bound and its exceptions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import exp, log
 from random import Random

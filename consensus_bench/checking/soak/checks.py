@@ -15,8 +15,6 @@ majority is up and connected, and these properties must hold:
 - *Steady state*: once crashes have been detected, at least some operations complete without a retransmission timeout.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.checking.soak.world import BOUND_S, SoakWorld

@@ -4,8 +4,6 @@ The simulator's general fault generator, the *nemesis*, supplies most kinds. Thi
 damage, membership changes and *turbulence*: long message delays and frequent restarts throughout the fault phase.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from random import Random

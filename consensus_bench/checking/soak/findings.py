@@ -1,7 +1,5 @@
 """Collects the verdicts of a running soak, and publishes each violation at once, so that no interruption loses it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING

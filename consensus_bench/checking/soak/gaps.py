@@ -1,7 +1,5 @@
 """Lists what a soak did not check, and why."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ The checks apply to the liveness scenarios named in ``REQUIREMENTS``, which keep
 capacity. Each site is judged on its own, so a response at one site cannot hide a stall at another.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -8,8 +8,6 @@ All replicas are in zones of one region, so a successor commits almost as soon a
 that a correct lease survives: clocks never step after the start, and drift only within ``clock_drift_bound``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any, Final

@@ -4,8 +4,6 @@ Bugs hide where an optimization meets a rare fault, such as batching and a lost 
 untested for hundreds of seeds.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from itertools import product

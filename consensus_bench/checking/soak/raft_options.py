@@ -1,7 +1,5 @@
 """Draws the options that model Raft libraries. They have their own random stream."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from random import Random
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Names the kinds of read that a protocol offers, and those that a simulated scenario has served."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.checking.soak.healthy_sites import ISOLATED_LEASEHOLDER

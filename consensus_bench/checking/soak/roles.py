@@ -1,7 +1,5 @@
 """Draws the witnesses, learners and preferred leaders of a soak run, and checks who leads once the faults are over."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from random import Random
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Simulates one fault injection (soak) scenario, and checks safety and liveness."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from functools import partial

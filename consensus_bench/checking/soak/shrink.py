@@ -3,8 +3,6 @@
 Each pass removes faults and then simplifies the other settings. Every attempt is a full run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 from itertools import combinations
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Reports the progress of a seed that runs for a long time, which a stuck or slow protocol can cause."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ It visits only placements in which each replica has an RTT to every other and to
 obey ``--min-distance``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """Makes the tables of the crash trials in which clients retry: each site's outage, and throughput over time."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import Final

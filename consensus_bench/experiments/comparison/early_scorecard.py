@@ -1,7 +1,5 @@
 """Shows a comparison's scorecard while its workers go on with the other runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """How many seeds a comparison needs: for its ``precision``, and where random elections decide who is available."""
 
-from __future__ import annotations
-
 from statistics import fmean
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """A main run in a study: its rows of ``summary.csv``, with what a comparison keeps in its other tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ Each proposer receives a request from a local client at time 0. A run ends when 
 ballot. The value is chosen at that moment, although no replica has learned it yet.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any, Final

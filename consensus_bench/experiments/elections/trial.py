@@ -8,8 +8,6 @@ With staggered logs, only two of four Raft survivors can win among five servers,
 Rounding the timeouts to whole milliseconds, as LogCabin does, ends the split votes of a very narrow range sooner.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Container, Hashable, Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Refuses a limit on a gap between responses where several groups hide such gaps."""
 
-from __future__ import annotations
-
 from consensus_bench.contract import ConfigError
 from consensus_bench.measure.limits import Limit
 from consensus_bench.scenario.resolve import Setup

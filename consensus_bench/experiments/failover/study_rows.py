@@ -1,7 +1,5 @@
 """A trial in a study: its rows of ``failover.csv``, with the latency before the fault and after the recovery."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from typing import Final

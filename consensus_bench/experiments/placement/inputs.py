@@ -1,7 +1,5 @@
 """Validates the arguments of ``plan`` and resolves site names. Each list may be comma-separated text."""
 
-from __future__ import annotations
-
 import math
 import re
 import sys

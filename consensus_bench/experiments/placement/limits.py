@@ -1,7 +1,5 @@
 """Judges a plan's advice by its limits, and the best deployment of the other protocol family where that matters."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Adds the results of simulations to a ranked plan."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

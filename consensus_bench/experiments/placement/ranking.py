@@ -1,7 +1,5 @@
 """Ranks the deployments in closed form, which needs no simulation."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple

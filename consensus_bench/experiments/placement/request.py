@@ -1,7 +1,5 @@
 """The arguments of ``plan``, validated and resolved against the latency table."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection
 from pathlib import Path

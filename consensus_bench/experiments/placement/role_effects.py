@@ -1,7 +1,5 @@
 """Compares a deployment with itself after removing a witness or learner, and after making it a full voter."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The experiment of ``plan`` (docs/planning.md), and its folder."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Simulates a leader crash or a region's loss under a system's own preset, with the timeouts of its settings."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple

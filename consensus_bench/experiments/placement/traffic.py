@@ -5,8 +5,6 @@ is simulated separately and weighted by its share of the load. Heartbeats are ex
 grow with the number of writes.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The crash trials of a plan. They are those of ``failover``, under a light load that is equal at all sites."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

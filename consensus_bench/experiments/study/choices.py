@@ -4,8 +4,6 @@ First, the defaults that a varied setting would move are held equal. Each combin
 choose if those were given.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple

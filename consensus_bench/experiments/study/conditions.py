@@ -1,7 +1,5 @@
 """Holds equal the defaults that a varied setting would move, and that would then differ between a study's rows too."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A combination of a study while its open settings are being chosen."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """Keeps what a study has chosen when its folder gets further combinations."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final

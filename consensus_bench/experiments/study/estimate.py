@@ -1,7 +1,5 @@
 """Estimates a study's running time and disk use before it starts."""
 
-from __future__ import annotations
-
 import time
 from bisect import bisect_left
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """The folder of a study. Unlike others, it keeps its store, may be shared by shards, and accepts a larger study."""
 
-from __future__ import annotations
-
 import time
 import tomllib
 from collections.abc import Collection, Iterable, Iterator, Sequence

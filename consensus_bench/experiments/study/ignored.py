@@ -1,7 +1,5 @@
 """Finds the settings of a study that cannot affect its runs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ A part is a task of the kind's own command, with one protocol and seed: a run, a
 turns it into rows. Only these are stored, because the operations of a large study would fill a disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias

@@ -1,8 +1,6 @@
 """The runs of a finished study that is simulated again. They are kept apart until all are finished, so that an
 interruption leaves the former result whole."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Collection
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Gives all combinations of a study the same client sites, which would otherwise move with the replicas."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 

@@ -7,8 +7,6 @@ Many keys can also livelock together, although each is served alone (``waits_for
 that, and the whole workload is then checked.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ The cluster first idles, while the faults begin and a leader is elected. A light
 out and move to a replica that serves them. Neither costs much to simulate. Only then does the probe's own load start.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

@@ -4,8 +4,6 @@ A scorecard prints the estimate with the scenario's options, which checks itself
 either, the other variants are in doubt, and are checked too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import msgspec

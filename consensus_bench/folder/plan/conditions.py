@@ -1,7 +1,5 @@
 """The hardware and the system's settings under which a planned deployment is simulated and saved."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import msgspec

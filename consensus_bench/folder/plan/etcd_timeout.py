@@ -5,8 +5,6 @@ lasts until a stall exceeds the shortest timeout among the followers, and terms 
 are in seconds unless their name says otherwise.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """What the loss of the leader, or of one region's replicas, costs the users of a system."""
 
-from __future__ import annotations
-
 import msgspec
 
 

@@ -1,7 +1,5 @@
 """The results of ``plan``: the recommended deployments and what their simulations measured."""
 
-from __future__ import annotations
-
 import math
 from itertools import zip_longest
 from typing import Any, Final, Literal

@@ -3,8 +3,6 @@
 Times are in seconds. A *stall* is a slow fsync or a slow write to the WAL, which both keep a leader from sending.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple

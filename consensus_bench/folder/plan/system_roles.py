@@ -3,8 +3,6 @@
 docs/planning.md gives the source of each statement.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ Election timeouts are rounded up, because one that is too short causes spurious 
 system's constraints and their sources.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Heartbeat intervals and election timeouts for a deployment, following etcd's tuning guide (docs/planning.md)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The conditions under which a report was measured, and the checks that they pass in every format."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import ConfigError

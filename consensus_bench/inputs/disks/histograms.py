@@ -1,7 +1,5 @@
 """Converts a Prometheus histogram of fsync times to one disk per member."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import defaultdict

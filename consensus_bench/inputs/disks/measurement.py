@@ -1,7 +1,5 @@
 """The fsync times of one disk, as a report gives them, and their fit to the reported mean."""
 
-from __future__ import annotations
-
 import math
 from itertools import pairwise
 from statistics import NormalDist

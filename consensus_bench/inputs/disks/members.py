@@ -1,7 +1,5 @@
 """Assigns the members of a measured cluster to the replicas of a scenario."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 The program translates everything but the names of the methods. The words below are those of version 15's translations.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

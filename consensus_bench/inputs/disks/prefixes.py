@@ -1,7 +1,5 @@
 """Removes what a log collector or an email has put before each line of a report."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

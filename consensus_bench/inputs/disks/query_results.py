@@ -1,7 +1,5 @@
 """Reads time series from JSON: the results of Prometheus' query API, and VictoriaMetrics' export."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -1,7 +1,5 @@
 """The counts of slow fsyncs and WAL writes in a scrape, and the time in which they happened."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The values of one Prometheus metric over time, stored compactly because a week has over a million."""
 
-from __future__ import annotations
-
 import math
 from array import array
 from collections import Counter

@@ -4,8 +4,6 @@ The defaults are Jepsen's: keys start as nil, events happened in the order of th
 with ``:fail`` had no effect.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from operator import itemgetter

@@ -5,8 +5,6 @@ symbols have their own types; ``true`` is a symbol so that it does not equal 1. 
 types never compare equal: 1, 1.0 and 1M are distinct.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Hashable, Iterator

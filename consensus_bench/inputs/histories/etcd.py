@@ -5,8 +5,6 @@ also violates etcd's own model. A history that passes here may still fail etcd's
 not checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from itertools import zip_longest
 from typing import Any, Final, Literal, TypeAlias

@@ -10,8 +10,6 @@ Maps, vectors and objects may be consecutive or enclosed in one vector. Other li
 have a prefix, so are the lines without it, because the checker's closing report repeats operations.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterator, Mapping
 from contextlib import suppress

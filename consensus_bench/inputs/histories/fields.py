@@ -3,8 +3,6 @@
 JSON values are converted to the types of the EDN parser, so that both formats compare values in the same way.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Hashable
 from contextlib import suppress

@@ -5,8 +5,6 @@ A process invokes an operation and completes it with ``:ok`` (it took effect), `
 The error text affects the outcome only if the caller passes an ``indeterminate`` pattern or ``fail="compare-failed"``.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from array import array

@@ -1,7 +1,5 @@
 """Reads a history: detects its format from the content, and selects the model."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Hashable

@@ -1,7 +1,5 @@
 """The common result of all parsers: a history's operations and their locations in the source text."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable, Sequence
 from typing import Final, NamedTuple, NoReturn
 

@@ -4,8 +4,6 @@
 {"client": 1, "op": "get", "key": "a", "value": "1", "start": 6, "end": 9}
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from functools import lru_cache

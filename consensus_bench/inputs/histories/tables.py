@@ -6,8 +6,6 @@ Paxi (github.com/ailidani/paxi, history.go) saves histories with the columns ``i
 with the columns ``key,input,output,start,end``. A row with an input is a write, and a row without one is a read.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Hashable, Iterable, Iterator, Sequence

@@ -5,8 +5,6 @@ is never a source, or A is never a destination. Otherwise the reverse direction 
 ``Topology.select`` raises an error if a deployment needs that direction. A missing diagonal defaults to 0.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Handles columns, such as a network tier, that distinguish several rows of one pair of sites."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Finds the source and destination columns in a latency table with one row per pair of sites."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from itertools import chain, dropwhile, product

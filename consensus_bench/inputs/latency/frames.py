@@ -1,7 +1,5 @@
 """Writes a table that a program holds as CSV, so that the readers of files apply their rules and checks to it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Classifies column titles and selects the latency columns."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Detects the layout of a latency or price table: one row per pair, or a matrix."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import cache

@@ -4,8 +4,6 @@ An optional metadata file (NAME.toml beside NAME.csv, or topology.toml in a ping
 ``licence`` and its ``notice``, ``statistic``, ``note``, ``inferred`` pairs and ``[places]``.
 """
 
-from __future__ import annotations
-
 import csv
 import math
 import os
@@ -119,7 +117,7 @@ def topology_names() -> list[str]:
 
 
 def load_topology(
-    name_or_path: str | Topology | DataFrame | NDArray[Any],
+    name_or_path: "str | Topology | DataFrame | NDArray[Any]",  # noqa: UP037
     zone_rtt_ms: float = ZONE_RTT_MS,
     table: TableFormat | Mapping[str, str] | None = None,
 ) -> Topology:

@@ -1,7 +1,5 @@
 """Removes the margin of a pivot table, whose row and column look like those of a site."""
 
-from __future__ import annotations
-
 from consensus_bench.inputs.latency.layouts import MARGIN, Layout
 from consensus_bench.inputs.tabular.numbers import is_missing
 from consensus_bench.topology.matrix import format_sites

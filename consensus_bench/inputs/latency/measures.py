@@ -1,7 +1,5 @@
 """Reads the columns whose values say what a row measures, such as "rtt_us", "one-way", "p99" or "resolve"."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import groupby
 from typing import Final, NamedTuple

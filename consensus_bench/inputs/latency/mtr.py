@@ -1,7 +1,5 @@
 """Finds the last hop in each report of ``mtr``, as text, CSV or JSON."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, TypeAlias

@@ -1,7 +1,5 @@
 """Logs how an input table was parsed, to the logger ``consensus_bench.tables``."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterable
 from multiprocessing import parent_process

@@ -4,8 +4,6 @@ Any table of numbers has that shape, so its titles or its caption must say that 
 such words, its columns must all be sites, and its values must fit the round trips between them.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections import defaultdict

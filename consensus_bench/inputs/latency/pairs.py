@@ -1,7 +1,5 @@
 """Converts table cells to RTTs in milliseconds."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Sequence

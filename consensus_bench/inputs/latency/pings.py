@@ -1,7 +1,5 @@
 """Parses the output of ``ping``, ``fping`` and ``mtr``, with one file per source site."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Collection, Iterator, Sequence

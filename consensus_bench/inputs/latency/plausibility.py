@@ -1,7 +1,5 @@
 """Detects implausible RTTs: faster than light, as long as a timeout, or in another unit."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from statistics import median
 from typing import Final, TypeAlias

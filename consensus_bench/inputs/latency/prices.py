@@ -1,7 +1,5 @@
 """Loads prices for data transfer between regions."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Converts a parsed latency table to the plain values that a run folder records, and back."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 import msgspec

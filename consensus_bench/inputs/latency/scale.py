@@ -5,8 +5,6 @@ A column title takes precedence over the surrounding text. That text may contain
 used only if the size of the numbers supports it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import dropwhile

@@ -1,7 +1,5 @@
 """Extracts tables of site pairs from JSON and YAML structures."""
 
-from __future__ import annotations
-
 from itertools import chain
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds and parses the latency table in a file."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator, Sequence

@@ -4,8 +4,6 @@ A true 0 says that two sites are in one place. They then have the same round tri
 further site that is 0 from one of them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import islice

@@ -1,7 +1,5 @@
 """Dates in cells. A form such as 04.03.2026, which has two readings, is refused."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import Final

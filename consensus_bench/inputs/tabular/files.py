@@ -1,7 +1,5 @@
 """Reads the file of a table within the size limit, and cleans up pasted text."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from importlib.resources.abc import Traversable

@@ -1,7 +1,5 @@
 """Recognizes the format of a file."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

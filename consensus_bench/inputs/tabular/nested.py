@@ -1,7 +1,5 @@
 """Tables in nested data: JSON, JSON Lines and YAML."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Numbers in cells: units, missing values and the decimal mark."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Tables in Markdown and HTML pages. A cell holds the text that a reader of the page sees, without footnote marks."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The format-independent representation of a table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

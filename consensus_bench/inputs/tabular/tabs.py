@@ -1,7 +1,5 @@
 """Tells tabs that separate cells from tabs that line them up, where a short name is followed by several."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence

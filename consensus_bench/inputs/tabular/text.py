@@ -1,7 +1,5 @@
 """Tables in plain text: cells between delimiters, or columns aligned with spaces."""
 
-from __future__ import annotations
-
 import csv
 import re
 from bisect import bisect_right

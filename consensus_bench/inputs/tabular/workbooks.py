@@ -1,7 +1,5 @@
 """Tables in the sheets of a workbook."""
 
-from __future__ import annotations
-
 import io
 import zipfile
 from contextlib import suppress

@@ -4,8 +4,6 @@ Other files may have names that start with an apostrophe and an equals sign. So 
 itself: its first title alone is quoted without need, which no CSV parser notices.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Tells the user how a workload file was read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

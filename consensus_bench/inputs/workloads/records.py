@@ -1,7 +1,5 @@
 """Stores the replayed requests of a trace in a run folder, with numbered keys, and reads them back."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Parses the size of a value."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Times that a wall clock wrote. Their jumps are refused, unless the user states their format or their zone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 

@@ -3,8 +3,6 @@
 A column is used only if its title is plain, its values fit, and no other column may have the same role.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Fits a trace file to a scenario: maps its sites to client sites, scales its times and cuts it to the duration."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """Keeps one row per request in a log that has several, such as one for its arrival and one for its response."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

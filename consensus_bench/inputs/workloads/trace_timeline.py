@@ -1,7 +1,5 @@
 """Turns the times of a trace's rows into arrival times, and checks that they are plausible."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from datetime import date

@@ -1,7 +1,5 @@
 """Finds the etcd binary and translates protocol options into its flags."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ Each member advertises the address of a proxy, so that peer traffic can be delay
 detected by parsing the members' logs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """Stalls the disk of an etcd member, by withholding the permission for its syncs (filter_syncs.py)."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import platform

@@ -1,7 +1,5 @@
 """A client for the JSON gateway of one etcd member. It never retries, so each call is one operation in the history."""
 
-from __future__ import annotations
-
 import asyncio
 from base64 import b64decode
 from typing import Any, Final

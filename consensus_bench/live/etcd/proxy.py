@@ -4,8 +4,6 @@ etcd sends Raft messages in both HTTP requests and responses, so each direction 
 partition, the proxy buffers the data and keeps the connection open, as TCP would.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 The proxy measures a link's delay from that moment, so that its own scheduling delay does not add to the latency.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import struct

@@ -5,8 +5,6 @@ only a function and an entry in that mapping. If a run folder lacks a metric's c
 from the stored operations.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 

@@ -1,7 +1,5 @@
 """Detects saturation of an open-loop run: its backlog grows, or one key starves."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Splits a latency percentile of one protocol at one client site into its causes (docs/measures.md)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:

@@ -3,8 +3,6 @@
 A read is a get. Every other operation changes the store and so is a write, including a read-modify-write.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final

@@ -4,8 +4,6 @@ The statistic is evaluated three times: on each operation's network minimum, on 
 on all operations. The differences are the parts, so they add up, also for a percentile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 

@@ -1,7 +1,5 @@
 """Declares a result column: its type, its label, and how it is compared with a limit or with an earlier run."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Mapping

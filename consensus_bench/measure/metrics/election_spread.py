@@ -1,7 +1,5 @@
 """How far chance alone moves a downtime: the width of the range from which election timeouts are drawn."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Whether a cluster that responds again after a fault has really recovered (docs/measures.md#end-states)."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias

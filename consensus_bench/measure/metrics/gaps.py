@@ -1,7 +1,5 @@
 """The gaps in the responses of one run that measures latency, for a comparison and for its studies."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ The buckets are logarithmic, and each keeps the mean of its samples. A restored 
 bucket's width, and one that is alone in its bucket, as in a tail, by less than 0.01 %. Counts and means stay exact.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import msgspec

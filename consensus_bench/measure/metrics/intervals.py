@@ -1,7 +1,5 @@
 """95 % confidence intervals over runs, for means, medians, differences and ratios."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Sequence
 from statistics import median

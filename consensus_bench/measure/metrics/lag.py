@@ -1,7 +1,5 @@
 """Finds the replicas that fall behind the others during a run."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import groupby, pairwise
 from math import hypot, inf, sqrt

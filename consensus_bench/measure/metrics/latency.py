@@ -9,8 +9,6 @@ with the length of the run is infinite here and "unbounded" in reports. Operatio
 are not censored (stalls.py).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

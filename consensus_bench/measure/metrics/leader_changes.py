@@ -1,7 +1,5 @@
 """The count of elections that all commands share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from consensus_bench.measure.operations import Window

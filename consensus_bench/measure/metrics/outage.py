@@ -3,8 +3,6 @@
 Everything is computed from the operations of one run.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec

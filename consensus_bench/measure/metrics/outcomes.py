@@ -1,7 +1,5 @@
 """Finds trials that fall into two groups, as when only some lose a request. Chance then decides their median."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from typing import Final

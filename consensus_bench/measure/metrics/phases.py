@@ -1,7 +1,5 @@
 """The events that divide an outage into detection, election, first commit and reaching the clients."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import pairwise

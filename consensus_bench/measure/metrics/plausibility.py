@@ -1,7 +1,5 @@
 """Whether measured writes are faster than a quorum can be reached. A protocol with such writes is not ranked."""
 
-from __future__ import annotations
-
 import math
 from itertools import permutations
 from typing import Final

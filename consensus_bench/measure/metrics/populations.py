@@ -1,7 +1,5 @@
 """The response times on private keys and on the hot key, in a workload that has both."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final

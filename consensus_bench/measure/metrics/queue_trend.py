@@ -1,7 +1,5 @@
 """The trend of an open loop's backlog, which shows whether a cluster carries its rate."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """The staleness of local reads, which verification/local_reads.py defines."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -5,8 +5,6 @@ starving system keeps committing meanwhile. During a stall, such as a long fsync
 wait and none of them commits. A stall that ends is an ordinary sample of the latency distribution.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """The test for a longer tail of downtimes. A comparison adds crash trials while it is undecided."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import permutations

@@ -1,7 +1,5 @@
 """Whether the faults treat all protocols alike. One that a fault missed is not ranked."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from itertools import permutations
 from typing import Final

@@ -4,8 +4,6 @@ A closed loop completes more operations where and when it is fast. A statistic o
 fast sites, and the seeds in which chance picked a good leader or a harmless target for a fault.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from statistics import fmean

@@ -1,7 +1,5 @@
 """Names the sites of a run by their cities."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Sequence

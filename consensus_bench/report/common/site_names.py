@@ -1,7 +1,5 @@
 """Names the sites in faults and in the texts that a run folder stores. Only a place that holds sites is renamed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from typing import TypeAlias

@@ -1,7 +1,5 @@
 """The confidence intervals of a comparison's latencies. A seed gives all protocols the same operations."""
 
-from __future__ import annotations
-
 import math
 from itertools import product
 from typing import Final

@@ -1,7 +1,5 @@
 """Which crash trials a comparison has, and their times. A ``column`` is one of ``scorecard.csv``."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES, SURVIVING_WAIT, WAITS

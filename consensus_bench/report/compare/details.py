@@ -1,7 +1,5 @@
 """The rows on latency that only a comparison's report and ``--details`` show."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Says how the runs behind a block of the scorecard, or behind a sweep, differ from the settings in the setup."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

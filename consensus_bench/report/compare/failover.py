@@ -1,7 +1,5 @@
 """The leader crash in a comparison's report."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import Final

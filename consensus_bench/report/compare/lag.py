@@ -1,7 +1,5 @@
 """Names the replicas that fall behind their quorum."""
 
-from __future__ import annotations
-
 import math
 
 from consensus_bench.contract.text import joined

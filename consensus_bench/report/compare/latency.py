@@ -1,7 +1,5 @@
 """A comparison's topics on latency: the one that it prints, and those that only its report shows."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import Literal

@@ -1,7 +1,5 @@
 """The folder of a comparison as the terminal, a notebook and a program see it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

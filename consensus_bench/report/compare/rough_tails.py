@@ -1,7 +1,5 @@
 """Marks the uncertain tails of a comparison by its stored operations, which tell more than a few seeds."""
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Joins a comparison's summary with what its other tables say about each run, as a study stores it."""
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A comparison's ``scores``. The settings decide the columns, whatever the sample size and the printed rows."""
 
-from __future__ import annotations
-
 import math
 
 from consensus_bench.folder.scores import OF_SWEEPS

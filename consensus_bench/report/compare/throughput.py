@@ -1,7 +1,5 @@
 """Throughput in a comparison's report: the estimated maxima, or the peak of a load sweep, and latency by load."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from typing import Final

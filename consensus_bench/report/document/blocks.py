@@ -1,7 +1,5 @@
 """The blocks of a document. A first screen is a list of blocks, and a page a list of parts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, Literal, TypeAlias

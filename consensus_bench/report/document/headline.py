@@ -1,7 +1,5 @@
 """Words a topic's verdict. This module sees only rows, so a headline can quote nothing but its table."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple

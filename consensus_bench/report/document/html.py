@@ -1,7 +1,5 @@
 """Renders a document as an HTML page, or as a fragment for a notebook."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Mapping, Sequence

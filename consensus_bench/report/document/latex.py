@@ -1,7 +1,5 @@
 """Renders tables as LaTeX that fits one column of a two-column paper, or else both. They need the booktabs package."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

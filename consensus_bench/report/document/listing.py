@@ -1,7 +1,5 @@
 """Lays out a topic as a list of runs: a line for each row and protocol, and a column for each fact and measure."""
 
-from __future__ import annotations
-
 import math
 
 from consensus_bench.report.document.blocks import Table

@@ -1,7 +1,5 @@
 """Renders a document as Markdown. All text is escaped, so that it renders as typed."""
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Collection, Iterable, Sequence

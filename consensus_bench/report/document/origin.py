@@ -1,7 +1,5 @@
 """The line by which every page names the project, its version and the command that made it."""
 
-from __future__ import annotations
-
 from html import escape
 from pathlib import Path
 from typing import Final

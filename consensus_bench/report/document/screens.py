@@ -1,7 +1,5 @@
 """Arranges topics as a first screen, or as the opening of a page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from consensus_bench.report.document.blocks import Block, Figure, Part, Table, walk

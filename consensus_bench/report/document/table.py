@@ -1,7 +1,5 @@
 """Lays out a topic as a table: a column per protocol, and each row's verdict."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

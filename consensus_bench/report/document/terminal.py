@@ -1,7 +1,5 @@
 """Renders a document as terminal text."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from io import StringIO

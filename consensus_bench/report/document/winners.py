@@ -1,7 +1,5 @@
 """A topic's verdicts as data, for ``winners`` and ``--json``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Warns when a failover result depends on behaviour in which the simulated protocol differs from etcd."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The strip of the timeline that shows who leads when."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from consensus_bench.folder.latency_tables import ALL

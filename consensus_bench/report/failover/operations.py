@@ -1,7 +1,5 @@
 """Reads a failover experiment's operations, one trial at a time, and measures the harm in them."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from itertools import groupby

@@ -1,7 +1,5 @@
 """The topics of a failover experiment, and its first screen."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """A plan's numbers as rows, for ``results.csv``. They are read from the data of ``plan.json``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias

@@ -1,7 +1,5 @@
 """The names of sites and deployments in the output of ``plan``."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """What the plan's page says about each listed deployment. The page shows the view of the selected one."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Reads the messages of EPaxos as statements about single instances, whether they are full, short or batched."""
 
-from __future__ import annotations
-
 from typing import Any, Final, Literal, NamedTuple, TypeAlias
 
 from consensus_bench.contract import Command

@@ -3,8 +3,6 @@
 A reason rests on what the replica held, received and sent, so it never cites a rule that a broken protocol skipped.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias

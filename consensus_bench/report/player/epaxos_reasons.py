@@ -3,8 +3,6 @@
 Traces and simulated runs both pass their events through ``EPaxosReasons``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from itertools import islice, pairwise
 from typing import Any, Final

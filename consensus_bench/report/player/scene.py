@@ -3,8 +3,6 @@
 Times are step numbers or milliseconds, depending on ``Scene.unit``. A *lane* is the line of a replica or a client site.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, Literal, TypeAlias
 

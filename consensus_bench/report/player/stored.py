@@ -1,7 +1,5 @@
 """The scenes that a comparison stores, so that its report can be regenerated without a simulation."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The verb phrases from which the captions of traces and of simulated runs are built."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The settings that a study varies, and its combinations as lines along one of them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from operator import eq
 from typing import Any, Final, TypeAlias

@@ -1,7 +1,5 @@
 """A verdict without its numbers, so that the combinations that share it can be described together."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A finished study: its first screen, its charts, and what to run next."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from functools import cached_property, partial
 from pathlib import Path

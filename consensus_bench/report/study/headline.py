@@ -1,7 +1,5 @@
 """Says where in a study which verdict holds. This module sees only rows and their settings."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping

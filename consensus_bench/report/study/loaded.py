@@ -1,7 +1,5 @@
 """Gives the data frame of a loaded study the ``plot`` of its result."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from pandas.plotting import PlotAccessor

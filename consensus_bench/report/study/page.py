@@ -1,7 +1,5 @@
 """The report of a study and its ``--details``: the verdicts, then each score at every combination."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final

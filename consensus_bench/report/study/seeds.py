@@ -1,7 +1,5 @@
 """The values that the runs of one protocol have at one combination, and the value that stands for them all."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from statistics import fmean
 

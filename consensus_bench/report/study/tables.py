@@ -1,7 +1,5 @@
 """Lays out the rows of a study's combinations as tables. This module sees only rows and their settings."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, TypeAlias

@@ -1,7 +1,5 @@
 """Lays out the values of a varied setting along the x axis, so that their labels do not overlap."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The row on availability, with the outages and the counts that explain it."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from typing import Final

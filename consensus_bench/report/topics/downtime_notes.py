@@ -1,7 +1,5 @@
 """The fixed sentences below a table of downtimes, and the warnings on a fault's trials."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final

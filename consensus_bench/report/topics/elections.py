@@ -1,7 +1,5 @@
 """The statistics of the election time, as rows."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from statistics import fmean

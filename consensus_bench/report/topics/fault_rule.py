@@ -3,8 +3,6 @@
 ``trials`` has a row per protocol and seed, with the columns of the average user's ``Harm``.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from itertools import permutations

@@ -1,7 +1,5 @@
 """The rows on the latency of one scenario's runs, for a comparison and for each combination of a study."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Why a measured latency or availability may be unfair. A doubt only widens the range of the protocol it concerns."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """The warnings and conditions that go with the rows on latency. Each is a test and a fixed text."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """The recorded parts of a latency, from ``causes.csv``, as details that add up to their row."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """The runs of one scenario that measured latency, and the estimates that their seeds give."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property

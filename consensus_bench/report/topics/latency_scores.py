@@ -1,7 +1,5 @@
 """The columns of ``scores`` on latency and availability, for a comparison and for each combination of a study."""
 
-from __future__ import annotations
-
 import math
 from typing import Any, Final, TypeAlias
 

@@ -1,7 +1,5 @@
 """Reads each protocol's maximum throughput, its range and its bottleneck from the rows of its searches."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from statistics import fmean, mode

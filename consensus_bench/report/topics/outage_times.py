@@ -1,7 +1,5 @@
 """A row of outages, with the parts and counts that explain it. ``trials`` has a row per protocol and seed."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final

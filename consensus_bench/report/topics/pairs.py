@@ -1,7 +1,5 @@
 """Keeps a pair's verdict where a third protocol makes a topic rank by other rows than the pair would alone."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from itertools import combinations
 

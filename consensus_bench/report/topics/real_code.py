@@ -1,7 +1,5 @@
 """Says how real implementations differ, where a verdict favours the model (docs/validation.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """What the runs that measured latency cost: messages, bytes and fsyncs per command, and each replica's utilization."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Names the resources that the offered work fills. A short run's latency can hide a slight overload."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The columns of ``scores`` on searches, for ``throughput`` and for each combination of a study."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from consensus_bench.folder.typed_manifest import Manifest

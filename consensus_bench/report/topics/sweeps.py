@@ -1,7 +1,5 @@
 """The latency at each level of a comparison's conflict sweep or load sweep."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from statistics import fmean

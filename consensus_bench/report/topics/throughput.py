@@ -1,7 +1,5 @@
 """The rows of maximum throughputs: the searches of ``throughput`` and of studies, and the estimates of ``compare``."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations, islice

@@ -1,7 +1,5 @@
 """The details of a maximum throughput: its bottleneck, and what an operation costs there. All were recorded."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final, TypeAlias

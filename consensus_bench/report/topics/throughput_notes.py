@@ -1,7 +1,5 @@
 """The fixed sentences beside maximum throughputs. Each has a test, and none states a verdict."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, TypeAlias
 

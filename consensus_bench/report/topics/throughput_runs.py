@@ -1,7 +1,5 @@
 """The rows beside a maximum throughput: latency and CPU time near it, and the single runs. None of them is ranked."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence

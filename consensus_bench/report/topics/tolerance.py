@@ -1,7 +1,5 @@
 """The failures that each protocol tolerates, if that is not a minority of the replicas under all of them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The rows of ``workloads.csv``: the latency under the workloads that differ from the scenario's in one way."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final

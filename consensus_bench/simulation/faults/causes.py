@@ -1,7 +1,5 @@
 """Finds what keeps a cluster from serving its clients during a run, and at the end of the load."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from itertools import combinations, pairwise

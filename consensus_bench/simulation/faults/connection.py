@@ -7,8 +7,6 @@ time it expires for the same packet. A message between replicas takes as many pa
 The sender's ``Link`` limits the window while packets are lost.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Final

@@ -3,8 +3,6 @@
 A *lying* fsync reports success without making the data durable.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Hashable
 from random import Random

@@ -4,8 +4,6 @@ Each row records whether the fault affected the run. For example, a slow disk wi
 crashed machine and a partition between two crashed replicas have no effect.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 import msgspec

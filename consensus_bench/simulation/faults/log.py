@@ -1,7 +1,5 @@
 """Tracks each injected fault until its outcome is known."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 
 import msgspec

@@ -1,7 +1,5 @@
 """A machine that supports pauses, CPU slowdowns and clock faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

@@ -6,8 +6,6 @@ The enabled kinds, their weights and the fault rate vary per run, because runs t
 a uniform mix (Groce et al., "Swarm Testing", ISSTA 2012).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from random import Random
 from typing import Any, Final

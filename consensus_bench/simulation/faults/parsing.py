@@ -4,8 +4,6 @@ A line is ``KIND:TARGET@AT+DURATION``, followed by ``,KEY=VALUE`` for other fiel
 and ``slow-link:a|b@10,delay=50ms``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from difflib import get_close_matches

@@ -4,8 +4,6 @@ Each ``inject`` function in ``REPLICA_FAULTS`` applies its fault and returns a f
 fault does not apply, for example because the replica is already down or its disk is empty, ``inject`` returns None.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any, Final, NamedTuple, TypeAlias

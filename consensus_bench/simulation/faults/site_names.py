@@ -1,7 +1,5 @@
 """Resolves the city and region names in fault specifications to sites of the topology."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any

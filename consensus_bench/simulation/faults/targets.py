@@ -9,8 +9,6 @@ the clients at one and the replica at the other. Unnamed sites are unaffected, s
 bare selector means ``selector|*``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from random import Random

@@ -1,7 +1,5 @@
 """Validates faults before a run. Each error is one line that names the fault."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

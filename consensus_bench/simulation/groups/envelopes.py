@@ -1,7 +1,5 @@
 """The messages between machines that run many groups. Each wraps the messages of members."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar, Final
 
 from consensus_bench.contract import Message, Snapshot

@@ -1,7 +1,5 @@
 """Where each group runs, which machine should lead it, and which keys it owns."""
 
-from __future__ import annotations
-
 from typing import Any, Final, Literal
 
 from consensus_bench.contract import ConfigError

@@ -1,7 +1,5 @@
 """One group's replica on one machine, and the context through which it acts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Runs one replica of each group on a machine, behind the interface of one. They share the CPU, NIC and disk."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 

@@ -3,8 +3,6 @@
 This module derives the protocol ``NAME+groups`` and its options from the protocol ``NAME``.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """The state of a run's groups that outlives the crash of a machine."""
 
-from __future__ import annotations
-
 from consensus_bench.contract import Command
 from consensus_bench.simulation.clock import Clock
 from consensus_bench.simulation.groups.layout import Layout

@@ -1,7 +1,5 @@
 """Verifies each group on its own, with its full log order."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from itertools import chain
 

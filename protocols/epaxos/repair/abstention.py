@@ -27,8 +27,6 @@ may have been acknowledged, and the recoveries must wait (docs/epaxos.md).
 A decision that the peers have compacted arrives as a snapshot (snapshots.py).
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.contract import Command, Context, Message, interferes

@@ -9,8 +9,6 @@ premises, which ``Fences.check`` asserts under every rule set:
 - *No command in a gap* (numbering.py). Nobody had voted there when the fence was set, and nobody can afterwards.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from consensus_bench.contract import NOOP, Ballot, Context, Message, State

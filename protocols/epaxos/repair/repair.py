@@ -41,8 +41,6 @@ The repair blocks while a peer is down or has lost its disk too, and with one or
 Queries and replies carry the incarnation in ``process``, so that replies to an earlier incarnation are ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

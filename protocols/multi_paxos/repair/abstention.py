@@ -18,8 +18,6 @@ none can gain one below the fence. Under a leader, only the leader's own proposa
 another value in place of an earlier ballot's.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import TYPE_CHECKING
 

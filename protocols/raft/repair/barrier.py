@@ -19,8 +19,6 @@ The argument does not need a reply from every member. The server still waits for
 Multi-Paxos and EPaxos, so that the protocols are compared under the same assumptions.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from consensus_bench.contract import NOOP, Context, Message, State

@@ -43,8 +43,6 @@ AskTerm also tells the leader that entries were lost. Otherwise the leader would
 the server's Conflict responses as stale.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 

@@ -20,8 +20,6 @@ majority stores each, there is such a peer. Otherwise survey.py gives the saved 
 committed. Then the cluster waits, because a record does not show the term of its predecessor.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

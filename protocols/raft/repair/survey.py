@@ -28,8 +28,6 @@ Like PreVote, the survey raises the term only after a first round has found a su
 active leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 

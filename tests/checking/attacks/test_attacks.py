@@ -1,7 +1,5 @@
 """The verdict and control of every attack, the report, and the ``break`` command."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

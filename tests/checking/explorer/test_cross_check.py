@@ -1,7 +1,5 @@
 """The model checker's transitions and verdicts match those of the harness and the simulator."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Exhaustive search: pinned state counts, shortest counterexamples, reachability and bounds."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Model checking with disk damage, admin commands and snapshots."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from checking_helpers import PLAIN, WRITE, mutant

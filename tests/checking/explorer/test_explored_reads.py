@@ -1,7 +1,5 @@
 """Local reads and follower reads in the model checker, crossed with snapshots, membership changes and disk loss."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Model checking with witnesses, learners and preferred leaders, alone and crossed with other features."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

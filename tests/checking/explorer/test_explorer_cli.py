@@ -1,7 +1,5 @@
 """The explore command: counterexample files, replay and argument checks."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

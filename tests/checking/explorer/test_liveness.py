@@ -1,7 +1,5 @@
 """Liveness checking: fair cycles in Paxos and in elections, and the EPaxos execution livelock."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Searches that start after a prefix of a recorded trace."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

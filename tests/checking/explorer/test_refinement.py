@@ -1,7 +1,5 @@
 """Projected onto Lamport's variables, the Basic Paxos class reaches exactly the states of his specification."""
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import combinations
 from typing import Any

@@ -1,7 +1,5 @@
 """The TLA+ specifications in docs/spec, and the script that checks TLC's output."""
 
-from __future__ import annotations
-
 import importlib.util
 import shutil
 from pathlib import Path

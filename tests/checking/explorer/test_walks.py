@@ -1,7 +1,5 @@
 """Random walks over the states of the model checker."""
 
-from __future__ import annotations
-
 from concurrent.futures import Future
 from typing import Any
 

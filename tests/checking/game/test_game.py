@@ -1,7 +1,5 @@
 """Levels, hints and files of moves."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

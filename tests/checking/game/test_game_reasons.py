@@ -1,7 +1,5 @@
 """The reasons in the captions, the order of the levels, and the hints at a dead end."""
 
-from __future__ import annotations
-
 import json
 import re
 from random import Random

@@ -1,7 +1,5 @@
 """The game's server, and its page in Chromium."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """The invariants follow a protocol's declarations: owners, skips and decisions by threshold."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A violation names its invariant, and a protocol can declare that an invariant does not apply to it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

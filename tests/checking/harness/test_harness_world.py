@@ -3,8 +3,6 @@
 The *disk barrier* is the rule that a send, commit or response waits until its replica's earlier writes are durable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

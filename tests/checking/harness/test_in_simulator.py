@@ -1,7 +1,5 @@
 """A trace ends in the same state in the simulator and in the harness."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import Any

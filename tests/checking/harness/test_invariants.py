@@ -1,7 +1,5 @@
 """Each durability invariant catches a mutant, and none raises a false alarm."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

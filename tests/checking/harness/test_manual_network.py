@@ -1,7 +1,5 @@
 """Choosing deliveries by hand, and what the model checker makes of a dropped message."""
 
-from __future__ import annotations
-
 import pytest
 
 import consensus_bench

@@ -1,7 +1,5 @@
 """Replies to clients in random runs, the model checker and traces."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

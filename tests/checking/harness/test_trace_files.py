@@ -1,7 +1,5 @@
 """Traces survive a round trip through a file, and malformed or diverging ones are rejected."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Coverage guidance: branched runs share a prefix, are reproducible and reach rare events."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Episode-based runs pass the correct protocols and find planted bugs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """A client would have accepted any response had the earlier ones been lost, so the random runs check them all."""
 
-from __future__ import annotations
-
 from copy import copy
 from random import Random
 

@@ -1,7 +1,5 @@
 """A recorded random run replays to the same state, and a failed one shrinks to a minimal counterexample."""
 
-from __future__ import annotations
-
 import importlib
 from pathlib import Path
 from typing import Any

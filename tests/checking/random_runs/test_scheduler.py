@@ -1,7 +1,5 @@
 """Stepwise random runs pass the correct protocols and find planted bugs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from random import Random

@@ -1,7 +1,5 @@
 """The short schedules for protocols whose clients count replies."""
 
-from __future__ import annotations
-
 import curp_mutants
 import pytest
 import swift_raft_mutants

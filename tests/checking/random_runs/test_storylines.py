@@ -1,7 +1,5 @@
 """Schedules reach situations that need several steps in a particular order, within a few runs."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The captions of an EPaxos trace name the conflicts, the cause of each path, and what a commit waits for."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -1,7 +1,5 @@
 """The player marks the step at which a broken variant first differs from the intact protocol."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Every view gives the game's reasons, and tells a rejection from a vote."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

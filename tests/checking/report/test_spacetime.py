@@ -1,7 +1,5 @@
 """Space-time diagrams show every event, with no overlapping text and no sentinel values."""
 
-from __future__ import annotations
-
 import json
 import re
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Traces as scenes of the player."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from random import Random

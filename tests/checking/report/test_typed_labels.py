@@ -1,7 +1,5 @@
 """Diagrams take their labels from declarations and typed values, and never from the text of a trace."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """A small scenario for the tests of the soak's checks."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from consensus_bench.scenario.scenario import Scenario, make_scenario

@@ -1,7 +1,5 @@
 """Liveness scenarios judge each healthy site, and pass the correct protocols."""
 
-from __future__ import annotations
-
 import tomllib
 from typing import Any
 

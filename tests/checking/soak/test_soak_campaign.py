@@ -1,7 +1,5 @@
 """The soak command: output files, minimized failures, resumption and bad input."""
 
-from __future__ import annotations
-
 import csv
 import json
 import shlex

@@ -1,7 +1,5 @@
 """The soak finds forgotten conflicts and liveness bugs, and passes the correct protocol on the same input."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The soak follows a protocol's declarations, and says what it did not check."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

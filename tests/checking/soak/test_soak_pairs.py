@@ -1,7 +1,5 @@
 """A soak records the pairs of setting and fault that it exercises, and prefers rare ones."""
 
-from __future__ import annotations
-
 import csv
 from pathlib import Path
 

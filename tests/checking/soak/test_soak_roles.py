@@ -1,7 +1,5 @@
 """A soak draws witnesses, learners and preferred leaders, and checks who leads in the end."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Soak runs pass the correct protocols, catch mutants and record their messages."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """The random scenarios of a soak are deterministic, varied and within the fault model."""
 
-from __future__ import annotations
-
 import tomllib
 from functools import cache
 from typing import Any

@@ -1,7 +1,5 @@
 """The random schedules that follow the scenario of a seed."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from checking_helpers import mutant

@@ -1,7 +1,5 @@
 """Minimization of failed scenarios."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from hypothesis import given, settings

@@ -1,7 +1,5 @@
 """Every run that a comparison derives keeps each chosen setting, declares its change as method, or reports it."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from small import SITES

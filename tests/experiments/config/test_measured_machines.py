@@ -1,7 +1,5 @@
 """Profiles with a measured disk, profiles that differ per replica, and the versions of profile files."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

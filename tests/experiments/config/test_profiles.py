@@ -1,7 +1,5 @@
 """Profiles from files, flags and studies; replica counts and sizes; options without effect."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 from typing import Any

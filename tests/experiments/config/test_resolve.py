@@ -1,7 +1,5 @@
 """Resolving a scenario's sites, protocols, options and initial leader."""
 
-from __future__ import annotations
-
 from itertools import permutations
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Which responses carry a value, by default and in the scenarios of earlier releases."""
 
-from __future__ import annotations
-
 import pytest
 
 from consensus_bench.contract.control import Snapshot

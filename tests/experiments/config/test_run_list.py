@@ -1,7 +1,5 @@
 """The planned runs, their order and their load."""
 
-from __future__ import annotations
-
 import pickle
 
 import pytest

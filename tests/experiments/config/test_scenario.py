@@ -1,7 +1,5 @@
 """Reading, merging and validating scenarios."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Dueling proposers, with and without random backoff."""
 
-from __future__ import annotations
-
 from itertools import combinations, pairwise
 
 import pytest

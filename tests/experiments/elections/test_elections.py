@@ -1,7 +1,5 @@
 """Leader election: exact times, the published distributions and determinism."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

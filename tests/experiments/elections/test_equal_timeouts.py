@@ -1,7 +1,5 @@
 """With identical election timeouts, Raft splits the vote forever, while in Multi-Paxos the highest ballot wins."""
 
-from __future__ import annotations
-
 import pytest
 
 from consensus_bench.experiments.elections.run import elect_ns

@@ -1,7 +1,5 @@
 """The timer resolution, as a setting of ``elections`` and as a key of profiles."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """How a trial ends, and which responses end an outage."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

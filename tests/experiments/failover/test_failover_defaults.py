@@ -1,7 +1,5 @@
 """By default, ``failover`` runs as many trials, and as long ones, as the medians need."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Histories stay linearizable when clients retry at other replicas throughout a long outage."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Unless a duration is given, a trial is long enough to recover with the user's timeouts."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """An output folder's lock, name and store."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Availability and unbounded latencies, on synthetic operations and in short runs."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

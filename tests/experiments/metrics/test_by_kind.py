@@ -1,7 +1,5 @@
 """Reads and writes have their own latency metrics, limits and differences."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from types import SimpleNamespace

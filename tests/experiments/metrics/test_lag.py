@@ -1,7 +1,5 @@
 """A replica falls behind if its lag keeps growing, and the reports name it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

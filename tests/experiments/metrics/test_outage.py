@@ -1,7 +1,5 @@
 """The client impact of a fault, computed from synthetic operations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

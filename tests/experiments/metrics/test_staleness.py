@@ -1,7 +1,5 @@
 """The latency and staleness of local reads in the simulator."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

@@ -1,7 +1,5 @@
 """The weights of seeds and sites, and when a weighted latency is unbounded."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

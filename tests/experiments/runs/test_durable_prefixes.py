@@ -1,7 +1,5 @@
 """Acknowledged operations survive a crash of the leader, or of all replicas, at the end of any fsync."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Measurement and verification of a single run."""
 
-from __future__ import annotations
-
 import gc
 import weakref
 from typing import Any

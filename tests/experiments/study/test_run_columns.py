@@ -1,5 +1,7 @@
 """A study keeps whatever ``compare`` declares that it measures in a run."""
 
+from annotationlib import Format, get_annotations
+
 import pandas as pd
 import pytest
 
@@ -12,7 +14,8 @@ from consensus_bench.measure.outcome import Numbers
 
 
 def test_every_declared_measurement_is_a_column():
-    numbers = [name for name, kind in Numbers.__annotations__.items() if kind.startswith(("int", "float"))]
+    hints = get_annotations(Numbers, format=Format.STRING)
+    numbers = [name for name, kind in hints.items() if kind.startswith(("int", "float"))]
     declared = {*numbers, *BY_SITE.metrics, *SUMMARY, *COSTS, *RESOURCES, *LOAD, *CONFLICT, *POPULATION_COLUMNS}
     settings = {"replica", "conflict_percent", "duration_s"}
     assert declared - {*columns("")} == settings | {"saturated", "retried"}  # only a throughput search reads these

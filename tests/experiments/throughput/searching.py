@@ -1,7 +1,5 @@
 """Searches on machines so slow that they saturate after a few hundred operations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The named bottleneck is the one that matters, also for presets and with reads."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from types import SimpleNamespace

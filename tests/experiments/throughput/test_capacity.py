@@ -1,7 +1,5 @@
 """The capacity search, against model systems and closed forms."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

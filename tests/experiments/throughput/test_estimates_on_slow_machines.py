@@ -1,7 +1,5 @@
 """Where the light probe is near saturation or cannot fill its batches, a batched estimate is searched for."""
 
-from __future__ import annotations
-
 import pytest
 from searching import searched
 from small import small

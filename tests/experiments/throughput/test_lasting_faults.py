@@ -1,7 +1,5 @@
 """The maximum throughput in the steady state under a fault."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The request queue is FIFO and has amortized constant cost."""
 
-from __future__ import annotations
-
 from random import Random
 
 from paxos_network import put

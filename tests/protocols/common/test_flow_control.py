@@ -1,7 +1,5 @@
 """Catch-up, repair and retransmission in Raft and Multi-Paxos are bounded in bytes, and finish under load."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

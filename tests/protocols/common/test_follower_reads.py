@@ -1,7 +1,5 @@
 """Reads served by the contacted replica, ReadIndex in Multi-Paxos, and replayed messages on every read path."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """After a leader change, all outstanding reads are resubmitted, even if one client has several in flight."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

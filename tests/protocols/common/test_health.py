@@ -1,7 +1,5 @@
 """A proposer gives way if the others would do clearly better without it, and only then."""
 
-from __future__ import annotations
-
 import pytest
 from checking_helpers import diagonal, slow_except, slow_if
 from health_runs import ALL, FIVE, LEADER_BASED, THREE, A, B, C, D, E, Run

@@ -1,7 +1,5 @@
 """Follower activity tracking and the choice of a leadership transfer target."""
 
-from __future__ import annotations
-
 import pytest
 from refusal_causes import Cause, cause_of
 

@@ -1,7 +1,5 @@
 """A lease tolerates a constant clock offset, but not every step of a clock."""
 
-from __future__ import annotations
-
 import pytest
 from paxos_network import Network, put
 from raft_network import MS

@@ -1,7 +1,5 @@
 """Local reads in written schedules, crossed with faults and the other extensions."""
 
-from __future__ import annotations
-
 from itertools import count
 from typing import Any, Literal
 

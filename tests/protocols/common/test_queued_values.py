@@ -1,7 +1,5 @@
 """Without a leader, a large value is not sent again while it may be queued, but it is if it was lost."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

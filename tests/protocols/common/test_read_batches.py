@@ -1,7 +1,5 @@
 """With batching, reads outside the log share a round, but only one that began after they arrived."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import epaxos_mutants

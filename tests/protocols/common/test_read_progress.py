@@ -1,7 +1,5 @@
 """Reads that bypass the log, crossed with the other options and faults. No client retries, so a stuck read shows."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

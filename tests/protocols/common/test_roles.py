@@ -1,7 +1,5 @@
 """Witnesses, learners and preferred leaders: their options, and schedules that are driven event by event."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import product
 from typing import Any

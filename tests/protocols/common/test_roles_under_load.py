@@ -1,7 +1,5 @@
 """Witnesses, learners and preferred leaders in simulations with clients and faults."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any

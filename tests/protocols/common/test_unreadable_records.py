@@ -1,7 +1,5 @@
 """Raft and Multi-Paxos recover if each unreadable log record is intact at a majority, and stay safe otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import product
 from random import Random

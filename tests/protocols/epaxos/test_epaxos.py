@@ -1,7 +1,5 @@
 """The EPaxos commit protocol, execution, retries, restarts and compaction."""
 
-from __future__ import annotations
-
 import epaxos_mutants as mutants
 import pytest
 from epaxos_cluster import MS, EPaxosCluster, get, put

@@ -1,7 +1,5 @@
 """The execution order, compared with a reference implementation that runs networkx on the full graph."""
 
-from __future__ import annotations
-
 import random
 from itertools import combinations, permutations
 from typing import Any

@@ -1,7 +1,5 @@
 """A late snapshot does not keep an EPaxos repair from finishing."""
 
-from __future__ import annotations
-
 import pytest
 
 from consensus_bench.contract import LOST, NOOP, Cluster, Snapshot

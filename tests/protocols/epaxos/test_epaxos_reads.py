@@ -1,7 +1,5 @@
 """EPaxos quorum reads use no instance, write nothing to disk and are never stale."""
 
-from __future__ import annotations
-
 import epaxos_mutants as mutants
 import pytest
 from epaxos_cluster import EPaxosCluster, get, put

@@ -1,7 +1,5 @@
 """The EPaxos recovery rules. Most tests also run a mutant to show the violation that the rule prevents."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from typing import Any
 

@@ -1,7 +1,5 @@
 """EPaxos disk repair: a replica never contradicts a vote or promise that it has lost."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import epaxos_mutants as mutants

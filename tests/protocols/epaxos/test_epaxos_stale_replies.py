@@ -1,7 +1,5 @@
 """An EPaxos proposer ignores the replies to its earlier ballots, and the invariants notice one that does not."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import epaxos_recovery_mutants as mutants

@@ -1,8 +1,6 @@
 """Tests Multi-Paxos against Paxos Made Simple ("PMS", Lamport 2001), Paxos Made Moderately Complex ("PMMC", van Renesse
 and Altinbuken 2015) and Flexible Paxos (Howard et al. 2016)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import multi_paxos_mutants as mutants

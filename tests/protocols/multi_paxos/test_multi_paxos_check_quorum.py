@@ -1,7 +1,5 @@
 """CheckQuorum and PreVote in Multi-Paxos."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """With ``epochs``, a Multi-Paxos request made to one leader is not served by a later one unless the client retries."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Lease reads (Paxos Made Live, section 5.2) and quorum reads in Multi-Paxos."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import multi_paxos_mutants as mutants

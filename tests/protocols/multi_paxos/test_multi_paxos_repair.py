@@ -1,7 +1,5 @@
 """Multi-Paxos never treats an unreadable, acknowledged record as unwritten."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import multi_paxos_mutants as mutants

@@ -1,7 +1,5 @@
 """How a Multi-Paxos replica learns chosen values while its disk is being repaired."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import multi_paxos_mutants as mutants

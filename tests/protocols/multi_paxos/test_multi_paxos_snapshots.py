@@ -1,7 +1,5 @@
 """Log compaction in Multi-Paxos is safe for restarts, lagging replicas, candidates and client retries."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import multi_paxos_mutants as mutants

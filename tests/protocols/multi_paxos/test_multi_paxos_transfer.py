@@ -1,7 +1,5 @@
 """Leadership transfer in Multi-Paxos."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Tests Raft against its paper (Ongaro and Ousterhout 2014) and thesis (Ongaro 2014). Test names cite sections:
 "raft_5_2" stands for section 5.2 of the paper."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """With local reads, a Raft leader sends its learners each new commit index without waiting for a heartbeat."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Raft membership changes by joint consensus (Raft paper, section 6; Raft thesis, chapter 4)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """ReadIndex and lease reads in Raft (Raft thesis, section 6.4)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

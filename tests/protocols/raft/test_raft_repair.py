@@ -1,7 +1,5 @@
 """A Raft server with a damaged disk restricts its voting and does not campaign until it is repaired."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

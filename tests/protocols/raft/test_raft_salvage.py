@@ -1,7 +1,5 @@
 """Raft can restore unreadable entries without a leader, and repair a lost vote while removed servers are down."""
 
-from __future__ import annotations
-
 from itertools import product
 
 import pytest

@@ -1,7 +1,5 @@
 """Snapshots, log compaction and InstallSnapshot in Raft (Raft paper, section 7)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

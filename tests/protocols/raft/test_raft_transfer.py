@@ -1,7 +1,5 @@
 """Leadership transfer in Raft (Raft thesis, section 3.10)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """The guide's variant of Raft, docs/examples/tie_break.py, against schedules that split votes or starve elections."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

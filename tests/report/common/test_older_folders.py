@@ -1,7 +1,5 @@
 """Run folders that predate the availability columns still load and produce reports."""
 
-from __future__ import annotations
-
 import math
 import re
 import shutil

@@ -1,7 +1,5 @@
 """A report's charts show the values of its tables, and all of it names and colours a protocol alike."""
 
-from __future__ import annotations
-
 import json
 import re
 from html import unescape

@@ -1,7 +1,5 @@
 """A row and a verdict say which runs they come from, and how those differ from the setup."""
 
-from __future__ import annotations
-
 import math
 
 import pandas as pd

@@ -1,7 +1,5 @@
 """A summary keeps apart the trials and the sites that fared differently."""
 
-from __future__ import annotations
-
 import re
 from math import nan
 

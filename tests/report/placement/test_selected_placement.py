@@ -1,7 +1,5 @@
 """The plan's page describes the selected placement, and no other. Chromium gets real clicks and keys."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Steps through the player in Chromium, at the widths of a desktop and a phone."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Scenes that were stored in an earlier format."""
 
-from __future__ import annotations
-
 from consensus_bench.migrations.scenes import SCENES_FORMAT, migrate_scenes
 
 

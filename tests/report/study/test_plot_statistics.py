@@ -1,7 +1,5 @@
 """A plot says when its statistic is not that of the reports, and its CSV file holds what it draws."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

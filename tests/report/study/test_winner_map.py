@@ -1,7 +1,5 @@
 """The map of a study of two settings follows the scorecard's rule, and labels each region inside it."""
 
-from __future__ import annotations
-
 import json
 import math
 import shlex

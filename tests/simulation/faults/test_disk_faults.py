@@ -1,7 +1,5 @@
 """Disk faults, observed through the recovered contents and the verifier."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """The fault log reports whether each fault had an effect."""
 
-from __future__ import annotations
-
 import pytest
 from fault_worlds import PeriodicWriter, fsync, run_toys
 

@@ -1,7 +1,5 @@
 """Parsing, formatting and validation of faults."""
 
-from __future__ import annotations
-
 import pickle
 import re
 import tomllib

@@ -3,8 +3,6 @@
 Failover takes about as long as after a crash, and the new leader stays in place during and after the fault.
 """
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from fault_worlds import loaded

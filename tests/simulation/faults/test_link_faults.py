@@ -1,7 +1,5 @@
 """Link faults, observed through the messages that arrive."""
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 

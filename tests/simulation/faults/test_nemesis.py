@@ -1,7 +1,5 @@
 """Runs under a nemesis (a random fault schedule) are safe, eventually live and deterministic."""
 
-from __future__ import annotations
-
 import pytest
 from fault_worlds import MATRIX, PROTOCOLS, loaded
 from worlds import geography

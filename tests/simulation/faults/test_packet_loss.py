@@ -4,8 +4,6 @@ Replica 0 sends ping k at 10 * k ms over a 10 ms link. A brief fault with loss r
 then.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

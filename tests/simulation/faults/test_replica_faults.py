@@ -1,7 +1,5 @@
 """Replica faults: crashes, pauses, slow machines, clock errors, targets and triggers."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

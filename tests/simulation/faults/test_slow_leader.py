@@ -1,7 +1,5 @@
 """A leader with a slow disk stays in place, and adds the latency that docs/modelling.md states."""
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 import pytest

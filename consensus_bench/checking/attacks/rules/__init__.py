@@ -3,8 +3,6 @@
 Attacks and stored traces refer to them as ``package.module:ClassName``. The mutation tests also use them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Variants of Basic Paxos. The docstring of an ``Unsafe...`` class states the rule that the class breaks. The other
 classes are correct, for comparison."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from consensus_bench.contract import Ballot, Command, Context

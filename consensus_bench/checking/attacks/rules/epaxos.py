@@ -1,7 +1,5 @@
 """Broken variants of EPaxos. The docstring of an ``Unsafe...`` class states the rule that the class breaks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

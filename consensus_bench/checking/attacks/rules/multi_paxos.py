@@ -1,7 +1,5 @@
 """Broken variants of Multi-Paxos. Each class docstring states the rule that the variant removes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

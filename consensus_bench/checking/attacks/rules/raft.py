@@ -4,8 +4,6 @@ Sections refer to Ongaro and Ousterhout, "In Search of an Understandable Consens
 version).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar
 

@@ -1,7 +1,5 @@
 """A broken session table, shared by the variants that execute a retried command twice."""
 
-from __future__ import annotations
-
 from consensus_bench.contract import Command
 from consensus_bench.protocols.common.sessions import Sessions
 

@@ -1,7 +1,5 @@
 """Places labels on a map so that they overlap other labels, markers and lines as little as possible."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 import msgspec

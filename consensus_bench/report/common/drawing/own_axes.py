@@ -1,7 +1,5 @@
 """Draws a chart on a user's axes, which may already show another run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import cycle

@@ -1,7 +1,5 @@
 """Draws rows of estimates: under each row's label, a line per protocol with its name, its marks and its numbers."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The figures of a report that lay themselves out, such as a map, and so cannot be drawn on given axes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Wraps the labels of figures reversibly, because tooltips and CSV files repeat the names of the axes."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from typing import Final

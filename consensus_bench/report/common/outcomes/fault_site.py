@@ -3,8 +3,6 @@
 ``rows`` have one fault's trials, with a row for each client site.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.report.frames import Frame, Series

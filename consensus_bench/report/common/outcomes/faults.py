@@ -1,7 +1,5 @@
 """Draws injected faults on a timeline, and describes their outcomes."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any, Final
 

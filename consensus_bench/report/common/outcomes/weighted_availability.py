@@ -1,7 +1,5 @@
 """The availability of all users, if the sites have unequal shares of them but send alike."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The warnings on a run with real processes."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from consensus_bench.folder.typed_manifest import Manifest

@@ -1,7 +1,5 @@
 """States the setup of ``elections``, or of a study of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import PurePath
 from typing import Any, Final

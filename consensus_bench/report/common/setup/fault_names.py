@@ -1,7 +1,5 @@
 """Describes faults and admin commands in English, for captions."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

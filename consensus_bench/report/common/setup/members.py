@@ -1,7 +1,5 @@
 """Says which replicas were members, in a run whose membership changed."""
 
-from __future__ import annotations
-
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.text import joined

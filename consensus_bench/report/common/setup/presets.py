@@ -1,7 +1,5 @@
 """Says when a preset ran with the options that it needs under load, and when it saturated without them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from consensus_bench.contract.registry import split_entry

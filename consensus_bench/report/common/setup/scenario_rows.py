@@ -1,7 +1,5 @@
 """Lists a manifest's scenario as table rows, with a row per value of a nested table."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

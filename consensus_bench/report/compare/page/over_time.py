@@ -1,7 +1,5 @@
 """The section of a comparison's report on its faults and leader changes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The charts of a comparison that show rows of estimates. Each function selects the rows."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """Confidence intervals, significance and warm-up detection."""
 
-from __future__ import annotations
-
 import math
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A chart says why a bar is missing, in that bar's place."""
 
-from __future__ import annotations
-
 import math
 
 import pandas as pd

@@ -1,7 +1,5 @@
 """The three charts that open a comparison's report have the scorecard's values, and show their uncertainty."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from statistics import median_low
 
