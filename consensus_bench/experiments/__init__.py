@@ -1,7 +1,7 @@
 """The benchmark experiments. Each is a function that asks the lab for runs, and returns its tables.
 
-Each kind has a package: comparison/, throughput/, failover/, elections/, study/ and, for ``plan``, placement/. Its
-settings come from scenario/, its runs from lab/, and the formats of its tables from folder/.
+Each kind has a package: comparison/, throughput/, failover/, elections/ and study/. Its settings come from
+scenario/, its runs from lab/, and the formats of its tables from folder/.
 
 Start with comparison/run.py, or the module of that name in another kind. The manual's page on the architecture follows
 one comparison from its flags to its folder, which is all that report/ reads.

@@ -24,6 +24,11 @@ EVERY_RUN: Final = (
 # What a command adds to EVERY_RUN.
 CHECKERS: Final = ("checking.soak", "checking.explorer", "checking.random_runs", "checking.harness")
 LIVE: Final = ("live",)
+PLANNER: Final = (
+    "planner.conditions", "planner.failures", "planner.inputs", "planner.limits", "planner.proof", "planner.ranking",
+    "planner.request", "planner.results", "planner.role_sites", "planner.run", "planner.search", "planner.settings",
+    "planner.simulations", "planner.systems", "planner.timeouts",
+)  # fmt: skip
 REPRODUCE: Final = (
     "reproduce.run",
     "reproduce.cases",

@@ -9,7 +9,7 @@ import pytest
 
 from consensus_bench import load_topology
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.placement import inputs as plan_inputs
+from consensus_bench.planner import inputs as plan_inputs
 from consensus_bench.scenario.resolve import default_sites
 
 SQUARE = "|RTT (ms)|elm|fir|oak|\n|---|---|---|---|\n|elm|0|20|60|\n|fir|20|0|50|\n|oak|60|50|0|\n"

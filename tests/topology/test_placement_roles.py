@@ -8,9 +8,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from consensus_bench.inputs.latency.loading import load_topology
-from consensus_bench.scenario.placement import Demand, LatencyLimit, Placement
+from consensus_bench.planner.role_sites import RoleSites
+from consensus_bench.planner.search import Demand, LatencyLimit, Placement
 from consensus_bench.topology.closed_forms import ROUTES, Roles, leader_based_ms, read_ms
-from consensus_bench.topology.placement_roles import RoleSites
 
 AWS = load_topology("aws-2025")
 DELAYS = AWS.delays_ns()
@@ -108,7 +108,7 @@ def test_each_preferred_leader_is_the_best_after_the_earlier_ones_fail(replicas)
 @pytest.mark.slow
 @pytest.mark.parametrize("limit_ms", [260, 100])
 def test_limits_select_the_best_that_meets_them_or_else_the_closest(limit_ms, monkeypatch):
-    monkeypatch.setattr("consensus_bench.scenario.placement.CHUNK", 3)
+    monkeypatch.setattr("consensus_bench.planner.search.CHUNK", 3)
     demand = Demand(users=USERS, reads=0.5, read_by="lease")
     free, limited = Placement(AWS, demand), Placement(AWS, demand, limits=[LatencyLimit("", "read", 0.99, limit_ms)])
     every = [free.evaluate(RAFT, chosen, leader) for chosen in combinations(FEW, 3) for leader in range(3)]

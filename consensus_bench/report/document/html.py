@@ -66,17 +66,16 @@ def _by_type(blocks: Iterable[Block]) -> list[tuple[str, list[Block]]]:
     return [(each, [*group]) for each, group in groupby(blocks, name)]
 
 
-def load_template(name: str) -> Template:
-    """Load a template of a page. It escapes every value."""
-    from jinja2 import Environment, PackageLoader
+def load_template(name: str, *packages: str) -> Template:
+    """Load a template of a page, from the reports' templates/ or those of ``packages``. It escapes every value."""
+    from jinja2 import ChoiceLoader, Environment, PackageLoader
     from markupsafe import Markup, escape
 
     def whole_flags(text: str) -> Markup:
         return Markup(_FLAG.sub(r'<span class="s">\g<0></span>', str(escape(text))))
 
-    environment = Environment(
-        loader=PackageLoader("consensus_bench.report"), autoescape=True, trim_blocks=True, lstrip_blocks=True
-    )
+    loader = ChoiceLoader([PackageLoader(package) for package in ("consensus_bench.report", *packages)])
+    environment = Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
     environment.filters["whole_flags"] = whole_flags
     environment.filters["whole_units"] = partial(_BEFORE_UNIT.sub, "\N{NO-BREAK SPACE}")
     environment.filters["by_type"] = _by_type

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from consensus_bench.folder.plan.system_roles import Layout
-from consensus_bench.folder.plan.system_settings import system_settings
-from consensus_bench.folder.plan.timeouts import Timeouts
+from consensus_bench.planner.systems.roles import Layout
+from consensus_bench.planner.systems.settings import system_settings
+from consensus_bench.planner.timeouts import Timeouts
 
 
 def settings_for(heartbeat_ms, ratio=10):

@@ -15,6 +15,7 @@ from consensus_bench.lab.hashed_code import (
     CHECKERS,
     EVERY_RUN,
     LIVE,
+    PLANNER,
     REPRODUCE,
     hash_modules,
     hash_running,
@@ -49,7 +50,7 @@ def is_within(module, names):
 
 @pytest.mark.parametrize(
     ("contract", "hashed"),
-    [("every run", EVERY_RUN), ("checkers", CHECKERS), ("live", LIVE), ("reproduce", REPRODUCE)],
+    [("every run", EVERY_RUN), ("checkers", CHECKERS), ("live", LIVE), ("planner", PLANNER), ("reproduce", REPRODUCE)],
 )
 def test_every_module_is_hashed_or_forbidden(contract, hashed):
     rule = CONTRACTS[f"hash: {contract}"]
@@ -59,7 +60,7 @@ def test_every_module_is_hashed_or_forbidden(contract, hashed):
     package = ROOT / "consensus_bench"
     modules = {".".join(path.relative_to(package).with_suffix("").parts) for path in package.rglob("*.py")}
     others = {module for module in modules if not is_within(module, known)}
-    assert others <= {"__init__", "__main__", "checking.__init__", "reproduce.__init__"}
+    assert others <= {"__init__", "__main__", "checking.__init__", "planner.__init__", "reproduce.__init__"}
 
 
 def test_every_entry_point_is_hashed():

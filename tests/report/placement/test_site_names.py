@@ -1,8 +1,8 @@
 """The names of a deployment's sites."""
 
 from consensus_bench.inputs.latency.loading import load_topology
-from consensus_bench.report.placement.names import cities
-from consensus_bench.scenario.placement import zones
+from consensus_bench.planner.report.names import cities
+from consensus_bench.planner.search import zones
 
 
 def test_zones_are_counted_by_site_even_if_its_location_is_unknown(tmp_path):

@@ -1,1 +1,0 @@
-"""Simulation, timeouts and traffic costs for the deployments that ``plan`` proposes."""

@@ -1,1 +1,0 @@
-"""The result of a plan, and the settings that follow from it for each system."""

@@ -1,0 +1,177 @@
+"""Ranks the deployments in closed form, which needs no simulation."""
+
+import math
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from consensus_bench.contract.phases import phase
+from consensus_bench.lab.cpu_limit import cores
+from consensus_bench.measure.limits import warn_of_short_tails
+from consensus_bench.planner.inputs import scraped_rate
+from consensus_bench.planner.limits import with_verdicts
+from consensus_bench.planner.request import PlanRequest
+from consensus_bench.planner.results import DEFAULT_RATE, NamedProtocols, Plan
+from consensus_bench.planner.search import Deployment, Placement, Search
+from consensus_bench.planner.settings import Planning
+from consensus_bench.planner.simulations.steady_state import kind_shares
+from consensus_bench.planner.timeouts import max_rtt_for, timeouts_for
+from consensus_bench.scenario.contradictions import warn_of_contradictions, with_lower_rtts
+
+
+class Ranking(NamedTuple):
+    """A plan without simulations, and what its later steps need of the search."""
+
+    plan: Plan
+    placement: Placement
+    requested: Search
+    """The deployments of ``--protocols``, which ``--system`` does not change."""
+    raft: Deployment
+
+    @property
+    def tuned(self) -> Deployment | None:
+        """The recommended sites under the requested protocols, so that the timeouts do not depend on the system."""
+        other = _best_with_leader(self.requested)
+        if self.plan.led is None or other is None:
+            return self.plan.led
+        return msgspec.structs.replace(self.plan.led, protocols=other.protocols)
+
+
+def rank(request: PlanRequest, shown: int, on_ranked: Callable[[Plan], None]) -> Ranking:
+    """Find the best ``shown`` deployments of each family. ``on_ranked`` gets them before doubtful ones are checked."""
+    as_requested = request.placement(request.topology, request.requested_demand)
+    everything = _search(request, as_requested, request.searched, "ranking the deployments")
+    found = everything.for_protocols(request.own)
+    placement = request.placement(request.topology, request.demand)
+    if request.needs_own_search:
+        found = _search(request, placement, request.own, "ranking the deployments of the system")
+    requested = everything.for_protocols(request.protocols)
+    raft = _raft_deployment(request, found, requested)
+    ranked = _ranking(request, placement, found, everything, shown)
+    ranked = _with_default_client(placement, ranked)
+    ranked, _ = with_verdicts(ranked, placement)
+    on_ranked(ranked)
+
+    return Ranking(_with_doubtful_round_trips(request, ranked, raft), placement, requested, raft)
+
+
+def _search(
+    request: PlanRequest, placement: Placement, protocols: Sequence[str], task: str, *, limit_rtt: bool = True
+) -> Search:
+    given = request.given
+    with phase(task) as advance:
+        return placement.search(
+            request.candidates,
+            request.sizes,
+            protocols,
+            request.leader,
+            per_region=given.per_region,
+            farthest_ms=max_rtt_for(1000 * given.outage) if limit_rtt and given.outage is not None else math.inf,
+            roles=request.roles,
+            threads=given.jobs or cores(),
+            advance=advance,
+            min_distance_km=given.min_distance_km,
+            today=request.today or (),
+            most_zones=request.most_zones,
+        )
+
+
+def _best_with_leader(found: Search) -> Deployment | None:
+    return next((each for each in found.best if each.leader is not None), None)
+
+
+def _raft_deployment(request: PlanRequest, found: Search, requested: Search) -> Deployment:
+    """Return the deployment of ``plan-raft.toml``. If Raft was not requested, it needs a search of its own."""
+    best = _best_with_leader(requested)
+    if best is not None and any(name.startswith("raft") for name in best.protocols):
+        return best
+
+    # --outage limits the RTT between replicas, to bound election time. If only EPaxos was requested, ignore that
+    # limit, so that this extra search for Raft cannot make the command fail.
+    limit_rtt = _best_with_leader(found) is not None
+    placement = request.placement(request.topology, request.raft_demand)
+    return _search(request, placement, ["raft"], "ranking the deployments of Raft", limit_rtt=limit_rtt).best[0]
+
+
+def _ranking(request: PlanRequest, placement: Placement, found: Search, everything: Search, shown: int) -> Plan:
+    """Return all that is known without a simulation."""
+    given = request.given
+    demand = request.demand
+    best = found.best[0]
+    led = _best_with_leader(found)
+    short_tails = warn_of_short_tails(request.limits, (led or best).worst_ms)
+
+    rows = found.choices(shown)
+    rows += [each for each in found.by_size if each.protocols == (led or best).protocols and each not in rows]
+    return Plan(
+        topology=request.topology,
+        objective=given.objective,
+        survive=placement.survive,
+        found=found,
+        rows=sorted(rows, key=lambda each: each.protocols != best.protocols),
+        sizes=request.sizes,
+        today=None if request.today is None else placement.with_best_leader(request.own, request.today),
+        led=led,
+        prices=request.prices,
+        timeouts=None if led is None else timeouts_for(request.topology, led.voters),
+        value_bytes=given.size,
+        outage_s=given.outage or 1.0,
+        client_timeout_ms=given.client_timeout_ms,
+        conflict=demand.conflict,
+        route=demand.route,
+        reads=demand.reads,
+        read_by=demand.read_by if demand.reads else None,
+        leaderless_read_by=demand.read_mode(has_leader=False),
+        per_kind_ms=_latency_by_kind(placement, best),
+        given_limits=request.limits,
+        not_applicable=request.not_applicable,
+        led_per_kind_ms=_latency_by_kind(placement, led),
+        rate=given.rate or scraped_rate(request.stalls, demand) or DEFAULT_RATE,
+        has_own_load=bool(given.rate) or given.size != Planning().size,
+        profile=request.profile,
+        stalls=request.stalls,
+        max_outage_s=given.outage,
+        system=given.system,
+        named=NamedProtocols(everything.for_protocols(request.also_named)),
+        leaderless=_leaderless_rival(request, everything),
+        unmeasured=request.unmeasured,
+        needed_per_region=request.needed_per_region,
+        setting_warnings=[*request.warnings, *short_tails],
+    )
+
+
+def _with_default_client(placement: Placement, ranked: Plan) -> Plan:
+    if ranked.system != "etcd":
+        return ranked
+    means_ms = [placement.round_robin_ms(each) for each, _ in ranked.shown]
+    return msgspec.structs.replace(ranked, round_robin_ms=means_ms)
+
+
+def _leaderless_rival(request: PlanRequest, everything: Search) -> Deployment | None:
+    """Return the best deployment that the system cannot run, if both were ranked under the same load."""
+    if not request.given.system or request.needs_own_search:
+        return None
+    return next((each for each in everything.best if each.leader is None), None)
+
+
+def _latency_by_kind(placement: Placement, deployment: Deployment | None) -> dict[str, Any]:
+    """Return each site's latency of reads and of writes, or nothing for a workload without reads."""
+    if not placement.demand.reads or deployment is None:
+        return {}
+    return {kind: placement.by_site_ms(deployment, kind) for kind in kind_shares(placement.demand)}
+
+
+def _with_doubtful_round_trips(request: PlanRequest, ranked: Plan, raft: Deployment) -> Plan:
+    """Warn of contradictory round trips that the deployments use, or that may have kept a better one out."""
+    topology = request.topology
+    relevant = [raft, *(deployment for deployment, _ in ranked.shown)]
+    if lowered := with_lower_rtts(topology):
+        otherwise = request.placement(lowered, request.demand)
+        relevant += _search(request, otherwise, request.own, "checking the doubtful round trips").choices(1)
+
+    warnings = list(topology.warnings)
+    for deployment in relevant:
+        warnings += warn_of_contradictions(topology, deployment.replicas, list(request.demand.users))
+    topology = msgspec.structs.replace(topology, warnings=tuple(dict.fromkeys(warnings)))
+    return msgspec.structs.replace(ranked, topology=topology)

@@ -1,0 +1,381 @@
+"""The default terminal output of ``plan``: the best deployments, the advice, and one system's settings."""
+
+import math
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from consensus_bench.contract.text import joined
+from consensus_bench.files.shell import quoted
+from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.planner.report.names import (
+    OBJECTIVES,
+    cities,
+    city,
+    family,
+    leader_first,
+    outage,
+    role_name,
+    system_name,
+)
+from consensus_bench.planner.results import Plan
+from consensus_bench.planner.search import NEAR_TIE, SMALL_LOSS, Deployment, is_clearly_lower
+from consensus_bench.planner.systems.settings import SystemSettings
+from consensus_bench.report.document.blocks import Block, Table, Text, paragraphs
+from consensus_bench.report.document.terminal import print_lines, print_paragraphs, print_table, text_width
+from consensus_bench.report.formatting import display_name, plural
+from consensus_bench.report.notes import Note, as_notes, condition, notes_among
+from consensus_bench.topology.closed_forms import majority
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+_RANKED_AFTER: Final = {
+    None: '; "after failure" is the same statistic',
+    "region": " after the worst failure of a region",
+    "leader": " before or after a leader crash, whichever is higher",
+}
+
+
+def print_ranking(plan: Plan, console: Console) -> None:
+    """Print the recommendation, the best deployment of each other size, the alternatives and the current one."""
+    print_paragraphs(_setup(plan), console)
+    print_table(_ranking(plan), console)
+    print_paragraphs([_on_ranking(plan)], console)
+
+    known = None if plan.survive else plan.today  # with --survive, its leader need not be the fastest
+    numbered = enumerate(ranked_rows(plan), 1)
+    places = [f"{number}. {', '.join(_cities(plan, each))}" for number, each in numbered if each is not known]
+    print_lines(places, console, text_width(console))
+
+
+def advice_blocks(plan: Plan) -> list[Block]:
+    """The terminal's advice for the page, which has room for the cities."""
+    first = plan.advised
+    places = places_of(plan, first)
+    sites = _where(first, plan.system)
+    text = [] if sites == places else [f"That is {sites}."]
+    text += filter(None, [*_constraint_remarks(plan), _latency_by_site(plan), _leaderless_remark(plan)])
+    return [Text(f"{_action(plan, first)} in {places}{_outcome(plan, first)}", "lead"), *paragraphs(text)]
+
+
+def ranking_with_cities(plan: Plan) -> Table:
+    """The terminal's ranking for the page."""
+    ranking = _ranking(plan)
+    pairs = zip(ranking.rows, ranked_rows(plan), strict=True)
+    rows = [[f"{name}: {', '.join(_cities(plan, each))}", *cells] for (name, *cells), each in pairs]
+    lost = "the leader, or else one replica," if plan.survive == "leader" else "the region whose loss hurts most"
+    footnote = f'"After failure" is {OBJECTIVES[plan.objective]} once {lost} has failed. {_on_ranking(plan)}'.rstrip()
+    return Table(". ".join(_setup(plan)), ranking.columns, rows, grouped=True, footnote=footnote)
+
+
+def alternative_blocks(plan: Plan, other: Deployment) -> list[Block]:
+    """What the page says in place of the advice while another listed deployment is selected."""
+    name = system_name(plan) or family(other)
+    places = places_of(plan, other)
+    sites = _where(other, plan.system)
+    text = [] if sites == places else [f"That is {sites}."]
+    text += filter(None, [_latency_of_sites(plan, other)])
+    text.append(f"The advice is {places_of(plan, plan.advised)}, in row 1.")
+    result = f"Selected: {name} in {places}{_outcome(plan.with_only(other), other)}"
+    return [Text(result, "lead"), *paragraphs(text)]
+
+
+def places_of(plan: Plan, deployment: Deployment) -> str:
+    """Name the cities and their roles, as in "Ohio (leader), Oregon and Montreal"."""
+    return joined(_cities(plan, deployment))
+
+
+def _ranking(plan: Plan) -> Table:
+    ranked = ranked_rows(plan)
+    tail = "p99" if plan.objective == "p99" else "slowest site"
+    default_client = ["default\nclient"] if plan.round_robin_ms else []
+    columns = ["", "replicas", "tolerates", "mean", *default_client, tail, "after failure"]
+    return Table("", columns, [_row(plan, number, each) for number, each in enumerate(ranked, 1)])
+
+
+def _on_ranking(plan: Plan) -> str:
+    loses_majority = any(math.isinf(each.after_ms) for each in ranked_rows(plan))
+    notes = ['"No majority" is after the failure of a whole region.'] if loses_majority else []
+    return " ".join([*_shared_rows(plan), *notes])
+
+
+def ranking_notes(plan: Plan) -> list[Note]:
+    """Return the notes that stand beside the ranking and the advice."""
+    best = plan.advised
+    conditions = [*_read_condition(plan), *_constraint_remarks(plan), _leaderless_remark(plan)]
+    return [*as_notes(conditions, "condition"), *notes_among([_under_own_load(plan, best)])]
+
+
+def _shared_rows(plan: Plan) -> Iterator[str]:
+    best = plan.advised
+    others = [display_name(name) for name in best.protocols if name != best.main_protocol]
+    numbers = [str(number) for number, each in enumerate(ranked_rows(plan), 1) if each.protocols == best.protocols]
+    if others:
+        rows = f"Rows {joined(numbers)} also hold" if len(numbers) > 1 else "Row 1 also holds"
+        yield f"{rows} for {joined(others)}."
+
+
+def ranked_rows(plan: Plan) -> list[Deployment]:
+    """The deployments in the numbered rows of the ranking."""
+    return [*_choices(plan), *([plan.today] if plan.today else [])]
+
+
+def _choices(plan: Plan) -> list[Deployment]:
+    first = plan.advised
+    safer = _surviving(plan, first)
+    others = [each for size, each in _by_size(plan).items() if size != len(first.voters) and each != safer]
+    return [each for each in (first, safer, *others, _leaderless(plan)) if each is not None]
+
+
+def _setup(plan: Plan) -> list[str]:
+    """Say what was ranked. The load and the order are named unless they are writes and the mean."""
+    lines = [f"The best of {plan.found.ranked:,} deployments on {plan.topology.name}, by network latency"]
+    lines += _read_condition(plan)
+    if plan.objective != "mean" or plan.survive:
+        lines.append(f"Ranked by {OBJECTIVES[plan.objective]}{_RANKED_AFTER[plan.survive]}")
+    return lines
+
+
+def _read_condition(plan: Plan) -> Iterator[str]:
+    if not plan.read_by:
+        return
+    reads = _reads(plan, plan.advised)
+    line = f"With {100 * plan.reads:g} % {reads}"
+    if plan.read_by == "local":
+        line += ", which may be stale"
+    if (other := _leaderless(plan)) and _reads(plan, other) != reads:
+        line += f"; {family(other)} {_reads(plan, other)}"
+    yield line
+
+
+def print_advice(plan: Plan, warnings: Sequence[str], console: Console, scenario: Path | None = None) -> None:
+    """Print where to place the replicas, and what EPaxos would gain. ``scenario`` is the file of the best of all."""
+    advice = advice_line(plan, plan.advised, is_in_list=len(_choices(plan)) > 1)
+    paragraphs = [*warnings, " ".join([advice, *_constraint_remarks(plan)]), _latency_by_site(plan)]
+    remark = _leaderless_remark(plan)
+    if not remark or scenario is None or _leaderless(plan) != plan.found.best[0]:
+        print_paragraphs([*paragraphs, remark], console)
+        return
+
+    print_paragraphs(paragraphs, console)
+    flags = "--protocols raft,epaxos" + (" --read-by best" if plan.read_by else "")
+    print_lines([f"{remark} To compare the two in a simulation:"], console, text_width(console))
+    print_code([f"consensus-bench compare {quoted(scenario)} {flags}"], console)
+    console.print()
+
+
+def _latency_by_site(plan: Plan) -> str:
+    """Show who pays for the advice, and what a ranking by something else costs the mean."""
+    first = plan.advised
+    line = _latency_of_sites(plan, first)
+    if not line:
+        return ""
+
+    lowest_ms = min(each.mean_ms for each in plan.found.front if each.protocols == first.protocols)
+    if (plan.objective != "mean" or plan.survive) and first.mean_ms > (1 + SMALL_LOSS) * lowest_ms:
+        line += f" The deployment with the lowest mean has {_ms(lowest_ms)} instead of {_ms(first.mean_ms)}."
+    return line
+
+
+def _latency_of_sites(plan: Plan, deployment: Deployment) -> str:
+    if len(deployment.per_site_ms) == 1:
+        return ""
+    sites = ", ".join(f"{city(plan.topology, site)} {_ms(ms)}" for site, ms in deployment.per_site_ms.items())
+    return f"Network latency by site: {sites}."
+
+
+def _constraint_remarks(plan: Plan) -> Iterator[str]:
+    first = plan.advised
+    if not {*first.replicas} <= {*plan.topology.sites}:
+        yield "The last letters only tell the replicas at one site apart; such zones may not exist."
+    if plan.today is not None and _has_lower_network_latency(plan, plan.today):
+        yield "Today's deployment has a lower network latency, but is outside the constraints of this search."
+    elif plan.today is not None and not _is_todays(plan, first):
+        yield from _against_today(plan, plan.today, first)
+    for flag, count in plan.needed_per_region.items():
+        fact = f"{'Today' if flag == '--today' else 'Among the candidates'}, one region has {count} replicas."
+        yield condition(fact, f"to allow that, add --per-region {count}.")
+    if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
+        yield f"No deployment of {joined(missing, 'or')} replicas meets the constraints."
+    yield from _met_only_without_leader(plan)
+
+
+def _met_only_without_leader(plan: Plan) -> Iterator[str]:
+    other = _leaderless(plan)
+    if other is None:
+        return
+    missed = {(each.measure, each.limit) for each in plan.deciding_limits if each.verdict == "exceeded"}
+    own = [each for each in plan.limits if each.protocol in other.protocols]
+    passed = {(each.measure, each.limit) for each in own if each.verdict == "passed"}
+    if missed and missed <= passed and all(each.verdict == "passed" for each in own):
+        how = "in the simulation" if plan.simulated_limits else "by network latency"
+        only = "Only" if plan.advised.over_limit_ms else "Of the two, only"  # the simulation tries no others
+        fact = f"{only} {family(other)}, which has no leader, meets the limits {how}."
+        yield condition(fact, f"to plan for it, add --protocols {other.main_protocol}.")
+
+
+def _against_today(plan: Plan, today: Deployment, first: Deployment) -> Iterator[str]:
+    """Give the reason to move, if only a failure shows it."""
+    is_as_fast = plan.objective_ms(today) <= (1 + SMALL_LOSS) * plan.objective_ms(first)
+    if is_as_fast and is_clearly_lower(first.after_ms, today.after_ms):
+        yield f"Moving pays only after a failure: {_ms(first.after_ms)} instead of {_ms(today.after_ms)}."
+
+
+def _has_lower_network_latency(plan: Plan, other: Deployment) -> bool:
+    """Whether ``other`` is below the recommended deployment in the mean, and in whatever the user ranks by.
+
+    The closed form knows no queues and no dependencies between commands, so this does not make ``other`` faster.
+    """
+    first = plan.advised
+    pairs = [(other.mean_ms, first.mean_ms), (plan.objective_ms(other), plan.objective_ms(first))]
+    rivals = [each for each in plan.found.best if each.protocols == first.protocols]  # the advice need not be fastest
+    if plan.survive:
+        pairs += [(other.after_ms, each.after_ms) for each in rivals]
+    else:
+        pairs += [(plan.objective_ms(other), plan.objective_ms(each)) for each in rivals]
+    return all((1 + NEAR_TIE) * other_ms < first_ms for other_ms, first_ms in pairs)
+
+
+def _leaderless_remark(plan: Plan) -> str:
+    """Say why a deployment without a leader is not recommended despite its network latency, if there is one."""
+    other = plan.leaderless or _leaderless(plan)
+    if other is None or other.over_limit_ms or not _has_lower_network_latency(plan, other):
+        return ""
+
+    load = f"{100 * plan.conflict:g} % conflicts"
+    if plan.read_by:
+        load += f" and {_reads(plan, other)}"
+    if plan.system:  # the ranking has no row for it
+        latency = f"Network latency of {family(other)}: {_ms(other.mean_ms)}"
+        return f"{latency} with {load}, but {system_name(plan)} runs Raft."
+
+    waits = ", but conflicting writes also wait for each other" if plan.conflict and plan.reads < 1 else ""
+    claim = f"{family(other)} has the lower network latency with {load}{waits}."
+    return " ".join(filter(None, [claim, _under_own_load(plan, other), "etcd, Consul and CockroachDB run Raft."]))
+
+
+def _reads(plan: Plan, deployment: Deployment) -> str:
+    """Name the read mode that the closed form gives ``deployment``."""
+    mode = plan.leaderless_read_by if deployment.leader is None else plan.read_by
+    return "reads through the log" if mode == "log" else f"{mode} reads"
+
+
+def _by_size(plan: Plan) -> dict[int, Deployment]:
+    protocols = plan.advised.protocols
+    return {len(each.voters): each for each in plan.found.by_size if each.protocols == protocols}
+
+
+def _leaderless(plan: Plan) -> Deployment | None:
+    """The best deployment without a leader, if the recommended one has a leader."""
+    return next((each for each in plan.rows if each.leader is None and plan.led is not None), None)
+
+
+def _cities(plan: Plan, each: Deployment) -> list[str]:
+    first, *others = cities(plan.topology, leader_first(each), each, plan.system)
+    return [f"{first} (leader)" if each.leader else first, *others]
+
+
+def _row(plan: Plan, number: int, each: Deployment) -> list[str]:
+    """The sites are listed below the table, so that a row fits 80 columns."""
+    name = "today" if each is plan.today else system_name(plan) or display_name(each.main_protocol)
+    tolerated = plural(len(each.voters) - majority(len(each.voters)), "failure")
+    tail_ms = each.p99_ms if plan.objective == "p99" else each.worst_ms
+    latencies = [_ms(ms) for ms in (each.mean_ms, plan.round_robin_of(each), tail_ms, each.after_ms) if ms is not None]
+    return [f"{number}. {name}", str(len(each.replicas)), tolerated, *latencies]
+
+
+def _ms(value: float) -> str:
+    return f"{rounded(value)} ms" if math.isfinite(value) else "no majority"
+
+
+def _surviving(plan: Plan, best: Deployment) -> Deployment | None:
+    """Find a deployment that survives the failure of any region, if ``best`` does not."""
+    if math.isfinite(best.after_ms):
+        return None
+    others = [each for each in plan.rows if each.protocols == best.protocols and math.isfinite(each.after_ms)]
+    return min(others, key=lambda each: each.after_ms, default=None)
+
+
+def _is_todays(plan: Plan, best: Deployment) -> bool:
+    has_roles = best.witnesses or best.learners
+    return plan.today is not None and {*plan.today.replicas} == {*best.replicas} and not has_roles
+
+
+def _action(plan: Plan, best: Deployment) -> str:
+    return "Keep today's replicas" if _is_todays(plan, best) else "Place the replicas"
+
+
+def advice_line(plan: Plan, best: Deployment, *, is_in_list: bool = False) -> str:
+    """Say where to place the replicas. ``is_in_list`` means that ``best`` heads a list of deployments by city."""
+    where = f"{'as in row 1:' if is_in_list else 'in'} {_where(best, plan.system)}"
+    return f"{_action(plan, best)} {where}{_outcome(plan, best)}"
+
+
+def _outcome(plan: Plan, best: Deployment) -> str:
+    """End the advice with what it means for the user's reads, limits and load."""
+    verdicts = {each.verdict for each in plan.deciding_limits if each.protocol in (*best.protocols, "all")}
+    advice = ""
+    if best.read_ms is not None and best.write_ms is not None and len(plan.per_kind_ms) > 1 and not plan.p99_ms:
+        advice += f"; reads take {_ms(best.read_ms)} and writes {_ms(best.write_ms)}"
+    if best.over_limit_ms:
+        advice += f"; this misses a limit by {_ms(best.over_limit_ms)}"
+    elif "exceeded" in verdicts:
+        advice += "; this misses a limit in the simulation"
+    elif verdicts == {"passed"}:
+        advice += "; this meets the limits" if plan.simulated_limits else "; its network latency meets the limits"
+    return f"{advice}. {_under_own_load(plan, best)}".rstrip()
+
+
+def _under_own_load(plan: Plan, best: Deployment) -> str:
+    """The ranking ignores the load, so give its effect, unless the system's section does."""
+    simulated = plan.validation_of(best)
+    if not plan.has_own_load or plan.system or simulated is None:
+        return ""
+    load = f"at {plan.rate:,g} ops/s with values of {plan.value_bytes:,} bytes"
+    if math.isinf(simulated.mean_ms):
+        return Note(f"The cluster is overloaded {load}.")
+    return f"Its simulated mean is {_ms(simulated.mean_ms)} {load}."
+
+
+def _where(deployment: Deployment, system: str) -> str:
+    roles = {site: role_name(deployment, site, system) for site in leader_first(deployment)}
+    if deployment.leader:
+        roles[deployment.leader] = "leader"
+    return joined(f"{site} ({role})" if role else site for site, role in roles.items())
+
+
+def downtime_sentence(system: SystemSettings) -> str:
+    """Say how long the users of ``system`` are down, or why that is unknown. Empty if it was not simulated."""
+    if not system.protocol:
+        return f"No downtime is given: {system.system} also waits for leases, which are not modelled."
+    crash = system.downtime.users if system.downtime else None
+    if crash is None:
+        return ""
+    groups = [each for each in (crash.lost_users, crash.other_users) if each is not None]
+    times = [outage(each.median_ms) for each in groups]
+    if len(set(times)) == 1:
+        return f"Your users' median downtime after a leader crash: {times[0]}."
+    return f"Median downtime after a leader crash: {times[0]} for users who send to it, {times[1]} for the others."
+
+
+def print_settings(system: SystemSettings, console: Console, details: bool, remarks: Sequence[str] = ()) -> None:
+    """Print one system's timeouts and downtime, and with ``details`` its notes and its commands for roles and reads."""
+    width = text_width(console)
+    print_lines([f"{system.system}, in the {system.where}:"], console, width)
+    print_code(system.lines, console)
+    downtime = downtime_sentence(system) if system.downtime or details else ""
+    print_lines([downtime, *system.warnings, *remarks, *(system.notes if details else ())], console, width)
+    if not details and any(feature.supported and feature.lines for feature in system.features):
+        print_lines(["The plan also needs the statements that --details prints."], console, width)
+    if details:
+        for feature in system.features:
+            print_lines([f"{feature.topic.capitalize()}: {feature.text}"], console, width)
+            print_code(feature.lines, console)
+    console.print()
+
+
+def print_code(lines: Sequence[str], console: Console) -> None:
+    """Print settings or commands, indented."""
+    for line in lines:
+        console.print(f"    {line}", soft_wrap=True, markup=False)  # a wrapped line could not be pasted

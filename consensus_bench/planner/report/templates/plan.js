@@ -1,0 +1,456 @@
+"use strict";
+// The interactive map of `consensus-bench plan`. A site is identified by its index in `data.sites`.
+// interactive_map.py supplies `data`:
+//   sites     [{code, place, region, longitude, latitude}]; the zones of one `region` fail together
+//   delay_ms  one-way delays, indexed by [from][to]; null if not measured
+//   zone_ms   the round-trip time between two zones of a region
+//   demand    {conflict, reads, read_by, leaderless_read_by, route, follower_reads, witnesses_serve,
+//             learners_forward}, as in `Demand`
+//   users     {site: weight} of the client sites
+//   choices   [{replicas, roles, leader, protocol, is_today}]: deployments, the advised one first; `is_today` marks the current one
+//   ranked    for each row of the ranking, its index in `choices`
+//   commands  {led, epaxos}: the user's command without its users and its placement
+//   outage    {s, rtt_ms}: the user's --outage and the round trip that it allows, or null
+//   quote     the quotation mark of the user's shell
+//   coasts    coastlines, as rings of [longitude, latitude]
+//   frame     the corners of the map
+//   plane     {size, positions} of a diagram that replaces the map if no site has coordinates; otherwise null
+/* global d3, data */
+const indexes = data.sites.map((_, i) => i);
+const regionOf = (site) => data.sites[site].region;
+const sitesIn = (region) => indexes.filter((i) => regionOf(i) === region);
+const byCode = new Map(data.sites.map((site, i) => [encodeURIComponent(site.code), i]));
+// The selection: {replicas: [site], roles: {site: role}, leader: site, users: {site: weight}, down: [site], protocol}.
+// A site appears in `replicas` once per replica. A role is "witness" or "learner". `protocol` is "led" (leader-based) or "epaxos".
+// EPaxos ignores `leader` and `roles`, which are kept for a switch back. `leader` is null until one is needed.
+let state = fromHash() || { users: { ...data.users }, down: [], ...structuredClone(data.choices[0]) };
+/** The role of the replicas at `site`. EPaxos has only full voters. */
+const roleOf = (site, choice = state) => (choice.protocol === "led" && choice.roles[site]) || "full";
+const withRole = (sites, roles, choice = state) => sites.filter((site) => roles.includes(roleOf(site, choice)));
+const VOTING = ["full", "witness"];
+const SERVING = data.demand.witnesses_serve ? [...VOTING, "learner"] : ["full", "learner"];
+const roleName = (role) => (role === "witness" && data.demand.witnesses_serve ? "tie-breaker" : role);
+
+// --- latency formulas, as in consensus_bench/planner/search.py -------------------------------------------------
+
+const majority = (size) => Math.floor(size / 2) + 1;
+const fastQuorum = (size) => { const f = Math.floor((size - 1) / 2); return size - Math.min(f, Math.floor((size - f + 1) / 2)); };
+const oneWay = (a, b) => (a === b ? 0 : data.delay_ms[a][b] ?? Infinity);
+const roundTrip = (a, b) => oneWay(a, b) + oneWay(b, a);
+
+/** Time in ms until `at` has responses from the `quorum` nearest of the voters `up`, which may include itself. */
+function quorumRound(up, at, quorum) {
+  const itself = up.indexOf(at); // any other replica in the same region is in a different zone
+  const rounds = up.map((r, k) => (r === at && k !== itself ? data.zone_ms : roundTrip(at, r))).sort((a, b) => a - b);
+  return quorum <= rounds.length ? rounds[quorum - 1] : Infinity;
+}
+
+/** The replica to which a client at `site` sends its requests. `leader` is null for a leaderless protocol. */
+function contact(up, site, leader) {
+  if (data.demand.route === "leader" && leader !== null) return leader;
+  return up.reduce((best, r) => (roundTrip(site, r) < roundTrip(site, best) ? r : best));
+}
+
+/** Returns {read, write, mean} in ms for a client at `site`. `size` counts the voters, including failed ones. */
+function latency({ voters, serving, size }, leader, site) {
+  if (voters.length < majority(size) || leader === undefined) return { read: Infinity, write: Infinity, mean: Infinity };
+  const led = leader !== null;
+  const forwarding = data.demand.learners_forward ? serving : serving.filter((r) => voters.includes(r));
+  const entry = contact(forwarding, site, leader);
+  const { conflict, reads, route, follower_reads } = data.demand;
+  const read_by = led ? data.demand.read_by : data.demand.leaderless_read_by;
+  const byMajority = quorumRound(voters, entry, majority(size));
+  const toEntry = roundTrip(site, entry), relayed = toEntry + (led ? roundTrip(entry, leader) : 0);
+  const trip = led && route === "direct" ? oneWay(site, entry) + oneWay(entry, leader) + oneWay(leader, site) : relayed;
+  // Without a fast quorum, every EPaxos command takes the slow path: two round trips to a majority.
+  const leaderless = voters.length < fastQuorum(size) ? 2 * byMajority : quorumRound(voters, entry, fastQuorum(size)) + conflict * byMajority;
+  const commit = led ? quorumRound(voters, leader, majority(size)) : leaderless;
+  const write = trip + commit;
+  const lease = follower_reads || !voters.includes(entry) ? relayed : trip; // a learner serves its reads itself
+  const read = { quorum: toEntry + byMajority, local: roundTrip(site, contact(serving, site, null)), lease, index: lease + commit }[read_by] ?? write;
+  return { read, write, mean: write === Infinity ? write : write + reads * (read - write) };
+}
+
+/** Returns {latencies: {site: latency}, mean, worst: [site, ms], leader} for a deployment whose regions `down` have failed. */
+function evaluate(down, choice = state) {
+  const up = choice.replicas.filter((r) => !down.includes(r));
+  const cluster = { voters: withRole(up, VOTING, choice), serving: withRole(up, SERVING, choice), size: withRole(choice.replicas, VOTING, choice).length };
+  const withLeader = (leader) => {
+    const latencies = new Map(Object.keys(state.users).map((u) => [Number(u), latency(cluster, leader, Number(u))]));
+    let total = 0, shares = 0, worst = [null, -1];
+    for (const [site, { mean }] of latencies) {
+      total += state.users[site] * mean; shares += state.users[site];
+      if (mean > worst[1]) worst = [site, mean];
+    }
+    return { latencies, mean: total / shares, worst, leader };
+  };
+  const full = withRole(up, ["full"], choice);
+  const leaders = choice.protocol === "epaxos" ? [null] : full.includes(choice.leader) ? [choice.leader] : full.length ? full : [undefined];
+  return leaders.map(withLeader).reduce((best, each) => (each.mean < best.mean ? each : best));
+}
+
+// --- the page ------------------------------------------------------------------------------------------------------
+
+const placeOf = (i) => data.sites[i].place;
+const fullName = (i) => `${placeOf(i)} (${data.sites[i].code})`;
+const ms = (value) => (Number.isFinite(value) ? value.toFixed(1) : "no majority");
+const kinds = data.demand.reads > 0 && data.demand.reads < 1 ? ["read", "write"] : [];
+const isPlaced = (i) => data.sites[i].longitude !== null;
+// Sites without coordinates are drawn in rows below the map.
+const unplaced = data.plane ? [] : indexes.filter((i) => !isPlaced(i));
+const map = d3.select("#map").classed("world", !data.plane);
+const projection = d3.geoEquirectangular();
+const point = (i) => [data.sites[i].longitude, data.sites[i].latitude];
+const STEP = 13; // the distance between the markers of one region
+const MAX_MISS = 20; // the farthest that a click may be from a marker
+let width, height, positions;
+const position = (i) => positions[i];
+const inView = (i) => position(i).every((at, axis) => at >= 0 && at <= [width, height][axis]);
+// D3 fills the area to the right of a ring. A ring that covers over half the globe is wound the wrong way, so reverse it.
+const land = (data.plane ? [] : data.coasts).map((ring) => ({ type: "Polygon", coordinates: [ring] }))
+  .map((polygon) => (d3.geoArea(polygon) > 2 * Math.PI ? (polygon.coordinates[0].reverse(), polygon) : polygon));
+const coasts = map.append("g").selectAll("path").data(land).join("path").attr("class", "land");
+const routes = map.append("g");
+const dots = map.append("g").selectAll("g").data(indexes).join("g")
+  .attr("role", "button").attr("tabindex", 0).attr("data-site", (i) => data.sites[i].code)
+  .attr("transform", "translate(0,0)")
+  .on("keydown", (event, i) => { if (event.key === "Enter" || event.key === " ") { event.preventDefault(); click(i); } });
+dots.append("circle").attr("class", "touch").attr("r", 13);
+dots.append("g").attr("class", "markers");
+dots.append("rect").attr("class", "users").attr("y", -11).attr("height", 22).attr("rx", 11);
+dots.append("text");
+dots.attr("aria-label", fullName);
+const tooltip = map.append("title");
+
+const count = (i) => state.replicas.filter((r) => r === i).length;
+/** Half the width of a site's row of markers. */
+const reach = (i) => 8 + (STEP * Math.max(count(i) - 1, 0)) / 2;
+
+/** Fits the map to the screen and to the chosen view. One unit is one pixel, so markers and labels keep their size. */
+function fit() {
+  if (data.plane) return void ([width, height] = data.plane.size);
+  const view = document.querySelector("#view input:checked").value;
+  const shown = [...state.replicas, ...(view === "users" ? Object.keys(state.users) : [])].filter(isPlaced).map(point);
+  const whole = view === "world" || !shown.length;
+  const corners = whole ? data.frame.coordinates : shown;
+  const [south, north] = d3.extent(corners, ([, latitude]) => latitude);
+  // The view leaves out the widest range of longitudes without a site, so it may be centred on the Pacific.
+  const longitudes = d3.sort(corners.map(([longitude]) => longitude));
+  const ranges = longitudes.map((start, k) => [start, k ? longitudes[k - 1] + 360 : longitudes.at(-1)]);
+  const [west, east] = whole ? ranges[0] : d3.least(ranges, ([start, end]) => end - start);
+  const margin = whole ? 4 : 42, mostPerDegree = 22;
+  width = map.node().parentNode.clientWidth;
+  const mapHeight = Math.round(Math.min(470, Math.max(width * 0.55, 260)));
+  const perDegree = Math.min((width - 2 * margin) / (east - west), (mapHeight - 2 * margin) / (north - south), mostPerDegree);
+  projection.scale((perDegree * 180) / Math.PI).rotate([-(west + east) / 2, 0]).center([0, (south + north) / 2])
+    .translate([width / 2, mapHeight / 2]).clipExtent([[0, 0], [width, mapHeight]]);
+  coasts.attr("d", d3.geoPath(projection));
+  height = mapHeight + 60 * Math.ceil(unplaced.length / perRow());
+}
+const perRow = () => Math.max(Math.floor(width / 110), 1);
+
+/** Positions the sites. Those in `named` are pushed apart until their markers do not overlap. */
+function place(named) {
+  if (data.plane) return void ({ positions } = data.plane);
+  const mapHeight = projection.clipExtent()[1][1];
+  positions = indexes.map((i) => {
+    const number = unplaced.indexOf(i);
+    if (number >= 0) return [(((number % perRow()) + 0.5) * width) / perRow(), mapHeight + 60 * Math.floor(number / perRow()) + 36];
+    const [x, y] = projection(point(i));
+    return [x + i / 1000, y > mapHeight ? y + height : y]; // sites in one city must differ, and none may show below the map
+  });
+  for (let round = 0; round < 30; round++) {
+    for (const [a, b] of d3.cross(named, named).filter(([a, b]) => a < b)) {
+      const offset = [0, 1].map((axis) => positions[a][axis] - positions[b][axis]);
+      const length = Math.hypot(...offset), push = Math.max(reach(a) + reach(b) + 8 - length, 0) / length / 2;
+      for (const axis of [0, 1]) { positions[a][axis] += push * offset[axis]; positions[b][axis] -= push * offset[axis]; }
+    }
+  }
+}
+
+const circle = (r) => `M${-r},0a${r},${r} 0 1,0 ${2 * r},0a${r},${r} 0 1,0 ${-2 * r},0`;
+const SHAPES = { none: circle(3.5), full: circle(7), leader: circle(7), witness: "M0,-8L7.5,6H-7.5Z", learner: "M-6,-6H6V6H-6Z" };
+
+function drawMap(leader, serving) {
+  const named = indexes.filter((i) => !isPlaced(i) || count(i) || i in state.users);
+  place(named);
+  map.attr("viewBox", `0 0 ${width} ${height}`);
+  dots.attr("transform", (i) => `translate(${position(i)})`).attr("display", (i) => (inView(i) ? null : "none"))
+    .classed("site", true).classed("has-users", (i) => i in state.users).classed("down", (i) => state.down.includes(i));
+  dots.select(".touch").attr("r", (i) => reach(i) + 5);
+  dots.select(".users").attr("x", (i) => -reach(i) - 3).attr("width", (i) => 2 * reach(i) + 6);
+  dots.select(".markers").selectAll("path")
+    .data((i) => (count(i) ? d3.range(count(i)).map((k) => (i === leader && !k ? "leader" : roleOf(i))) : ["none"])).join("path")
+    .attr("class", (role) => `dot ${role}`).attr("d", (role) => SHAPES[role])
+    .attr("transform", (_, k, row) => `translate(${STEP * (k - (row.length - 1) / 2)},0)`);
+  const focused = document.activeElement;
+  dots.filter((i) => named.includes(i)).raise(); // above the unused regions
+  focused.focus({ preventScroll: true });
+  label(named.filter(inView));
+  const contacts = Object.keys(state.users).map(Number).filter(() => serving.length).map((u) => [u, contact(serving, u, leader ?? null)]);
+  routes.selectAll("path").data(contacts.filter(([u, r]) => u !== r)).join("path").attr("class", "route").attr("d", ([u, r]) => {
+    const [[x1, y1], [x2, y2]] = [position(u), position(r)];
+    return `M${x1},${y1}Q${(x1 + x2) / 2},${(y1 + y2) / 2 - Math.min(30, Math.abs(x2 - x1) / 4)} ${x2},${y2}`;
+  });
+}
+
+/** The site whose marker is nearest to the pointer, or undefined if none is near. */
+function siteAt(event) {
+  const [x, y] = d3.pointer(event, map.node());
+  const distance = (i) => Math.hypot(Math.max(Math.abs(x - position(i)[0]) - (reach(i) - 8), 0), y - position(i)[1]);
+  return d3.least(indexes.filter((i) => inView(i) && distance(i) <= MAX_MISS), distance);
+}
+
+function pointAt(site) {
+  dots.classed("near", (i) => i === site);
+  tooltip.text(site === undefined ? "" : fullName(site));
+}
+
+map.on("pointermove", (event) => pointAt(siteAt(event))).on("pointerleave", () => pointAt(undefined));
+map.on("click", (event) => {
+  const site = event.target.matches(".site") ? d3.select(event.target).datum() : siteAt(event); // a screen reader names it
+  if (site !== undefined) click(site);
+});
+
+function click(i) {
+  const toggled = (list) => (list.includes(i) ? list.filter((each) => each !== i) : [...list, i]);
+  const act = document.querySelector("#act input:checked").value;
+  const users = Object.keys(state.users).map(Number);
+  const needed = act === "replica" && !state.replicas.includes(i) ? [...state.replicas, ...users]
+    : act === "users" && !users.includes(i) ? state.replicas : [];
+  const unknown = needed.find((other) => roundTrip(i, other) === Infinity);
+  if (unknown !== undefined) {
+    document.querySelector("#summary").textContent = `The topology has no round-trip time between ${placeOf(i)} and ${placeOf(unknown)}.`;
+    return;
+  }
+  if (act === "replica" && !(state.replicas.length === 1 && state.replicas[0] === i)) state.replicas = toggled(state.replicas);
+  if (act === "role" && count(i)) state.roles[i] = { full: "witness", witness: "learner" }[state.roles[i] || "full"];
+  if (act === "leader" && count(i)) state.leader = i;
+  if (act === "leader" || !count(i)) delete state.roles[i];
+  if (act === "down" && state.down.includes(i)) state.down = state.down.filter((each) => regionOf(each) !== regionOf(i));
+  else if (act === "down") state.down = [...state.down, ...sitesIn(regionOf(i))];
+  if (act === "users" && i in state.users && Object.keys(state.users).length > 1) delete state.users[i];
+  else if (act === "users") state.users[i] = state.users[i] || 1;
+  if (!count(state.leader)) state.leader = null;
+  show();
+}
+
+const bestLeader = () => evaluate([], { ...state, leader: null }).leader ?? state.replicas[0];
+
+function select(choice, users) {
+  state = { ...structuredClone(choice), users: { ...users }, down: [] };
+  refit();
+}
+
+function typeShare(input, site) {
+  const isValid = input.valueAsNumber > 0;
+  input.setCustomValidity(isValid ? "" : "A share must be above 0.");
+  d3.select("#bad-share").property("hidden", isValid)
+    .text(`A share must be a number above 0. ${placeOf(site)} still counts with ${state.users[site]}.`);
+  if (!isValid) return;
+  state.users[site] = input.valueAsNumber;
+  show();
+}
+
+function leaveShare(input, site) {
+  input.value = state.users[site];
+  typeShare(input, site);
+}
+
+function show() {
+  if (state.protocol === "led" && !withRole(state.replicas, ["full"]).includes(state.leader)) state.leader = bestLeader();
+  const now = evaluate(state.down);
+  const up = state.replicas.filter((r) => !state.down.includes(r));
+  const [votersUp, voters] = [up, state.replicas].map((sites) => withRole(sites, VOTING).length);
+  const [worst, longest] = now.worst;
+  document.querySelector("#summary").textContent = Number.isFinite(now.mean)
+    ? `Mean latency: ${ms(now.mean)} ms. Slowest site: ${placeOf(worst)}, ${ms(longest)} ms. ${state.replicas.length} replicas, ` +
+      (up.length < state.replicas.length ? `${state.replicas.length - up.length} down, ` : "") +
+      (now.leader === null ? "no leader." : `leader in ${placeOf(now.leader)}.`)
+    : votersUp >= majority(voters) ? "No replica that is up can lead: the cluster is unavailable."
+      : `${votersUp} of ${voters} voters ${votersUp === 1 ? "is" : "are"} up: the cluster has no majority and is unavailable.`;
+  const usesLearners = data.demand.learners_forward || data.demand.read_by === "local";
+  drawMap(now.leader, withRole(up, usesLearners ? SERVING : VOTING));
+
+  const rows = d3.select("#users tbody").selectAll("tr").data([...now.latencies], ([site]) => site).join((enter) => {
+    const row = enter.append("tr").attr("data-site", ([site]) => data.sites[site].code);
+    row.append("td").text(([site]) => placeOf(site));
+    row.append("td").attr("class", "n").append("input").attr("type", "number").attr("min", 0).attr("step", "any")
+      .attr("aria-label", ([site]) => `share of ${placeOf(site)}`)
+      .on("input", (event, [site]) => typeShare(event.target, site))
+      .on("blur", (event, [site]) => event.target.validity.valid || leaveShare(event.target, site));
+    for (const kind of ["latency", ...kinds]) row.append("td").attr("class", `n ${kind}`);
+    row.append("td").attr("class", "bar").append("div");
+    return row;
+  });
+  rows.select("input:not(:focus)").property("value", ([site]) => state.users[site]);
+  rows.select(".latency").text(([, each]) => ms(each.mean));
+  for (const kind of kinds) rows.select(`.${kind}`).text(([, each]) => ms(each[kind]));
+  rows.select(".bar div").style("width", ([, { mean }]) => `${Number.isFinite(mean) && longest > 0 ? (100 * mean) / longest : 0}%`);
+
+  const losses = [...new Set(state.replicas.map(regionOf))].map((region) => [region, evaluate([...state.down, ...sitesIn(region)])]);
+  const lost = d3.select("#losses tbody").selectAll("tr").data(losses).join("tr");
+  lost.selectAll("td").data(([region, after]) => [region, ms(after.mean),
+    Number.isFinite(after.mean) ? `${placeOf(after.worst[0])} ${ms(after.worst[1])}` : ""]).join("td")
+    .attr("class", (_, column) => (column ? "n" : null)).text((text) => text);
+  const choiceRows = d3.select("#choices tbody").selectAll("tr").data(data.choices).join((enter) => {
+    const row = enter.append("tr");
+    row.append("td").append("button").on("click", (_, choice) => select(choice, state.users));
+    for (const kind of ["n", "n", "n"]) row.append("td").attr("class", kind);
+    return row;
+  });
+  choiceRows.attr("aria-current", (choice) => (same(choice, state) ? "true" : null));
+  choiceRows.select("button").text(describe);
+  choiceRows.selectAll("td.n").data((choice) => { const each = evaluate([], choice); return [each.mean, each.worst[1], afterLoss(choice)]; }).text(ms);
+
+  for (const input of document.querySelectorAll("#protocol input")) input.checked = input.value === state.protocol;
+  showView();
+  history.replaceState(null, "", toHash());
+}
+
+const members = (choice) => `${choice.replicas.map((r) => r + roleOf(r, choice)).sort()}`;
+const same = (a, b) => a.protocol === b.protocol && members(a) === members(b) && (a.protocol === "epaxos" || a.leader === b.leader);
+
+// --- the advice, settings and figures of the selection -------------------------------------------------------------
+
+const slots = ["#answer", "#opening", "#figures"].map((selector) => document.querySelector(selector));
+/** For each of `data.choices`, the nodes of each slot. The page arrives with those of the first. */
+const views = [slots, ...[...document.querySelectorAll("template")].map((each) => [...each.content.children])]
+  .map((parts) => parts.map((part) => [...part.childNodes]));
+let shownView = views[0];
+
+const rankingRows = d3.selectAll("#ranking tbody tr").datum((_, k) => data.ranked[Math.floor(k / 2)]) // a name, then its figures
+  .attr("data-choice", (number) => number).on("click", (_, number) => select(data.choices[number], data.users));
+rankingRows.select("th").each(function () {
+  const text = this.textContent;
+  d3.select(this).text("").append("button").text(text);
+});
+
+/** Shows what `plan` computed for exactly this placement and these users, and nothing that it computed for others. */
+function showView() {
+  const hasGivenUsers = JSON.stringify(state.users) === JSON.stringify(data.users);
+  const number = hasGivenUsers ? data.choices.findIndex((choice) => same(choice, state)) : -1;
+  const view = views[number] ?? editedView(hasGivenUsers);
+  if (view !== shownView) {
+    slots[0].style.minHeight = `${slots[0].offsetHeight}px`; // a shorter text would move the map from under the pointer
+    slots.forEach((slot, k) => slot.replaceChildren(...view[k]));
+    shownView = view;
+  }
+  rankingRows.attr("aria-current", (each) => (hasGivenUsers && same(data.choices[each], state) ? "true" : null));
+  d3.select("#other-users").property("hidden", hasGivenUsers);
+
+  const canPlan = withRole(state.replicas, VOTING).length >= 3;
+  d3.select("#command").property("hidden", number === 0);
+  d3.select("#command .result").text(canPlan ? "To plan this placement in full:" : "plan needs at least three voters.");
+  d3.select("#command pre").property("hidden", !canPlan).node()
+    .replaceChildren(...command().split(/( )/).map((word) => (word === " " ? word : d3.create("span").text(word).node())));
+}
+
+function editedView(hasGivenUsers) {
+  const headline = d3.create("p").attr("class", "result")
+    .text(`Edited: ${describe({ ...state, is_today: false })}${hasGivenUsers ? "" : ", with other users"}.`);
+  const text = d3.create("p").text("The map gives its network latency. Its settings and simulations need another run of plan.");
+  return [[headline.node(), text.node()], [], []];
+}
+
+/** Quotes a word as consensus_bench/files/shell.py does. */
+function quoted(word) {
+  if (data.quote === "'") return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'"'"'`)}'`;
+  return /^[\w+=:./-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`;
+}
+
+/** The command that plans the selection. It has a folder of its own, so that it leaves this page as it is. */
+function command() {
+  const codes = (sites) => sites.map((i) => data.sites[i].code).join(",");
+  const [full, witnesses, learners] = ["full", "witness", "learner"].map((role) => withRole(state.replicas, [role]));
+  const voters = [...full, ...witnesses];
+  const isLed = state.protocol === "led";
+  const shareSite = full.some((i) => count(i) > 1);
+  const inOneRegion = d3.max(full, (i) => full.filter((other) => regionOf(other) === regionOf(i)).length);
+  const farthest = d3.max(d3.cross(voters, voters, roundTrip));
+  const flags = {
+    users: Object.entries(state.users).map(([i, share]) => `${data.sites[i].code}=${share}`).join(","),
+    candidates: codes([...new Set(full)]),
+    replicas: voters.length,
+    "per-region": inOneRegion > 1 && inOneRegion,
+    today: shareSite && full.length === state.replicas.length && codes(full), // --candidates cannot fix each site's count
+    leader: isLed && codes([state.leader]),
+    witnesses: codes(witnesses),
+    learners: codes(learners),
+    protocols: !isLed && "epaxos",
+    outage: data.outage && farthest <= data.outage.rtt_ms && data.outage.s,
+  };
+  const words = Object.entries(flags).filter(([, value]) => value).map(([flag, value]) => `--${flag} ${quoted(String(value))}`);
+  return [data.commands[state.protocol], ...words].join(" ").trim();
+}
+
+/** Describes a deployment, as in "Frankfurt (leader), London ×2, Zurich (witness)". */
+function describe({ replicas, roles, leader, protocol, is_today }) {
+  const regions = [...new Set(replicas)].sort((a, b) => (b === leader) - (a === leader));
+  return regions.map((r, k) => {
+    const there = replicas.filter((each) => each === r).length, role = protocol === "led" && (k ? roleName(roles[r]) : "leader");
+    return placeOf(r) + (there > 1 ? ` ×${there}` : "") + (role ? ` (${role})` : "");
+  }).join(", ") + (protocol === "led" ? "" : " (EPaxos)") + (is_today ? ": today" : "");
+}
+
+/** Mean latency after the worst single region failure. */
+const afterLoss = (choice) => Math.max(...new Set(choice.replicas.map((r) => evaluate(sitesIn(regionOf(r)), choice).mean)));
+
+/** Labels each site in `named`, at the first of eight positions that is in view and overlaps no other label or marker. */
+function label(named) {
+  const size = parseFloat(getComputedStyle(map.select("text").node()).fontSize);
+  const taken = named.map((i) => { const [x, y] = position(i); return [x - reach(i), y - 8, x + reach(i), y + 8]; });
+  const outside = (a) => a[0] < 0 || a[1] < 0 || a[2] > width || a[3] > height;
+  const overlaps = (a) => taken.some((b) => a[0] < b[2] && b[0] < a[2] && a[1] < b[3] && b[1] < a[3]);
+  dots.select("text").text("");
+  dots.filter((i) => named.includes(i)).select("text").each(function (i) {
+    const half = 0.3 * size * placeOf(i).length, aside = reach(i) + 6 + half;
+    const [x, y] = position(i);
+    const inward = Math.max(half + 1 - x, 0) + Math.min(width - half - 1 - x, 0); // near an edge of the map
+    const choices = [[inward, -14], [inward, 14 + 0.7 * size], [aside, 0.35 * size], [-aside, 0.35 * size]];
+    for (const across of [reach(i) + half, -reach(i) - half]) choices.push([across, -10], [across, 8 + 0.8 * size]);
+    const box = ([dx, dy]) => [x + dx - half, y + dy - 0.8 * size, x + dx + half, y + dy + 0.2 * size];
+    const visible = choices.filter((choice) => !outside(box(choice)));
+    const [dx, dy] = visible.find((choice) => !overlaps(box(choice))) || visible[0] || choices[0];
+    taken.push(box([dx, dy]));
+    this.textContent = placeOf(i);
+    this.setAttribute("x", dx);
+    this.setAttribute("y", dy);
+  });
+}
+
+// --- the URL stores the selection ----------------------------------------------------------------------------------
+
+function toHash() {
+  const code = (i) => encodeURIComponent(data.sites[i].code);
+  const users = Object.entries(state.users).map(([i, share]) => `${code(i)}:${share}`);
+  const roles = ["witness", "learner"].map((role) => [role, indexes.filter((i) => state.roles[i] === role)])
+    .map(([role, sites]) => (sites.length ? `&${role}=${sites.map(code)}` : "")).join("");
+  return `#replicas=${state.replicas.map(code)}${roles}&leader=${state.leader === null ? "" : code(state.leader)}&users=${users}&down=${state.down.map(code)}&protocol=${state.protocol}`;
+}
+
+function fromHash() {
+  const given = new Map(location.hash.slice(1).split("&").map((pair) => pair.split("="))); // still encoded: a name may hold a comma
+  const sites = (key) => (given.get(key) || "").split(",").map((code) => byCode.get(code)).filter((i) => i !== undefined);
+  const replicas = sites("replicas");
+  const pairs = (given.get("users") || "").split(",").map((pair) => pair.split(":"))
+    .filter(([code, share]) => byCode.has(code) && share > 0).map(([code, share]) => [byCode.get(code), Number(share)]);
+  if (!replicas.length || !pairs.length) return null;
+  const [leader] = sites("leader");
+  const roles = Object.fromEntries(["witness", "learner"].flatMap((role) => sites(role).map((i) => [i, role])));
+  return { replicas, roles, leader: replicas.includes(leader) ? leader : null, users: Object.fromEntries(pairs),
+    down: sites("down"), protocol: given.get("protocol") === "epaxos" ? "epaxos" : "led" };
+}
+
+for (const input of document.querySelectorAll("#protocol input")) input.onchange = () => { state.protocol = input.value; show(); };
+function refit() {
+  fit();
+  show();
+}
+
+for (const input of document.querySelectorAll("#view input")) input.onchange = refit;
+// On a phone, distant users would shrink the replicas to one spot.
+if (!data.plane && matchMedia("(max-width: 40rem)").matches) document.querySelector("#view [value=replicas]").checked = true;
+window.onresize = () => { slots[0].style.minHeight = ""; refit(); };
+window.onhashchange = () => { state = fromHash() || state; refit(); };
+refit();

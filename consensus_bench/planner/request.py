@@ -1,0 +1,226 @@
+"""The arguments of ``plan``, validated and resolved against the latency table."""
+
+import sys
+from collections.abc import Collection
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from consensus_bench.contract.errors import ConfigError
+from consensus_bench.inputs.disks.stalls import Stalls
+from consensus_bench.inputs.latency.loading import load_topology, named_region, topology_names
+from consensus_bench.inputs.latency.prices import Prices, load_prices
+from consensus_bench.measure.limits import Limit
+from consensus_bench.planner import inputs
+from consensus_bench.planner.role_sites import RoleSites
+from consensus_bench.planner.search import LEADER_BASED, LEADERLESS, Demand, Placement
+from consensus_bench.planner.settings import Planning
+from consensus_bench.planner.simulations.steady_state import latency_limit
+from consensus_bench.planner.systems.settings import SYSTEMS
+from consensus_bench.scenario.ignored import ignored_fields
+from consensus_bench.scenario.profile_tables import resolved, with_measurement
+from consensus_bench.scenario.scenario import MIN_REPLICAS
+from consensus_bench.simulation.profiles import Profile
+from consensus_bench.topology import Topology
+from consensus_bench.topology.geography import too_close
+from consensus_bench.topology.matrix import ZONE_RTT_MS
+
+_NO_ROLES_REASON: Final = "all its replicas vote and order commands, so it has no witnesses or learners"
+
+
+class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """What to search for."""
+
+    given: Planning
+    topology: Topology
+    """Only the sites that the search can use."""
+    demand: Demand
+    """The load of ``own``."""
+    requested_demand: Demand
+    """The load of ``protocols``. It differs in the read mode and the roles that ``--system`` lacks."""
+    protocols: list[str]
+    """Those of ``--protocols`` that support the roles."""
+    own: list[str]
+    """The protocol of ``--system``, or else ``protocols``."""
+    also_named: list[str]
+    """The protocols that the user has named, other than ``own``."""
+    searched: list[str]
+    not_applicable: dict[str, str]
+    limits: list[Limit]
+    profile: Profile
+    stalls: tuple[Stalls, ...]
+    leader: str | None
+    candidates: list[str]
+    unmeasured: list[str]
+    roles: RoleSites
+    sizes: list[int]
+    today: list[str] | None
+    prices: Prices
+    most_zones: int | None = None
+    """``--per-region`` if it was given. Its default does not limit measured zones, which may all be in one region."""
+    needed_per_region: dict[str, int] = {}
+    """The flags that list more replicas in a region than ``--per-region`` allows, and that number."""
+
+    @property
+    def identity(self) -> dict[str, Any]:
+        """The settings that tell one plan from another. Two of them change it by being named at their default."""
+        identity = self.given.identity()
+        if "profile" in identity:
+            identity["profile"] = resolved(self.profile)
+        if self.also_named:
+            identity["protocols"] = list(self.given.protocols)
+        if self.most_zones is not None:
+            identity["per_region"] = self.given.per_region
+        return dict(msgspec.json.decode(msgspec.json.encode(identity)))
+
+    @property
+    def raft_demand(self) -> Demand:
+        """The demand for Raft, which has no quorum reads."""
+        if self.given.read_by == "quorum":
+            return msgspec.structs.replace(self.requested_demand, read_by="log")
+        return self.requested_demand
+
+    @property
+    def needs_own_search(self) -> bool:
+        """Whether the system's latencies differ from those of ``protocols``, because of its read mode or its roles."""
+        if self.roles.witnesses and self.demand.witnesses_serve:
+            return True
+        if self.roles.learners and not self.demand.learners_forward:
+            return True
+        return self.demand.read_by != self.requested_demand.read_by
+
+    def placement(self, topology: Topology, demand: Demand) -> Placement:
+        """Return the search problem, with the requested objective and limits."""
+        loss = None if self.given.survive == "none" else self.given.survive
+        return Placement(topology, demand, self.given.objective, loss, [latency_limit(each) for each in self.limits])
+
+    @property
+    def warnings(self) -> list[str]:
+        """Say which settings are ignored, replaced or not met."""
+        warnings = [*ignored_fields(self.given, self.given).values()]
+        asked = self.requested_demand.read_by
+        used = self.demand.read_by
+        if used != asked:
+            system = SYSTEMS[self.given.system].name
+            warnings.append(f"--read-by {asked}: {system} has no {asked} reads, so it is planned with --read-by {used}")
+
+        unjudged = [each for each in self.limits if each.protocol not in ("", *self.own)]
+        warnings += [f"--limit {each.protocol}.{each.measure}: gets no verdict with --system" for each in unjudged]
+
+        regions = list(dict.fromkeys(map(named_region, self.today or ())))
+        if close := too_close(self.topology, regions, self.given.min_distance_km):
+            warnings.append(f"--today does not meet --min-distance: {close}")
+        return warnings
+
+
+def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
+    """Raise ``ConfigError`` for the first invalid argument. ``named`` are the settings that the user stated."""
+    profile, measurement = with_measurement(given.profile)
+    given = inputs.with_system(given, named, measurement)
+    matrix = load_topology(given.topology, ZONE_RTT_MS if given.zone_rtt_ms is None else given.zone_rtt_ms, given.table)
+    matrix = matrix.for_folder()
+    demand = _demand(given, matrix)
+
+    protocols = inputs.protocols(given.protocols, demand)
+    roles = inputs.roles(matrix, given.witnesses, given.learners, given.avoid)
+    protocols, not_applicable = _with_roles(protocols, roles)
+    own = [SYSTEMS[given.system].protocol] if given.system else protocols
+    searched = list(dict.fromkeys([*protocols, *own]))
+
+    limits = inputs.limits(given.limits, searched, demand)
+    if given.system:  # its preset replaces the other protocols with a leader
+        limits = [each._replace(protocol=own[0]) if each.protocol in LEADER_BASED else each for each in limits]
+    profile = inputs.checked_profile(matrix, profile)
+
+    leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
+    most = inputs.cluster_sizes(given.replicas, sys.maxsize)[-1]
+    clients = list(demand.users)
+    candidates, unmeasured = inputs.candidates(matrix, given.candidates, given.avoid, leader, clients, roles, most)
+    roles = inputs.with_measured_choices(matrix, roles, clients)
+    most_zones = _most_zones(given, candidates, roles) if "per_region" in named else None
+    sizes = _sizes(given, matrix, candidates, roles, most_zones)
+    today = None if given.today is None else inputs.regions(matrix, "--today", given.today)
+    used = [*clients, *candidates, *roles.named, *roles.choices, *(today or ())]
+
+    return PlanRequest(
+        given=given,
+        prices=load_prices(matrix, None if given.prices is None else Path(given.prices)),
+        topology=matrix if given.topology in topology_names() else matrix.restricted(used),
+        demand=_system_demand(given, demand),
+        requested_demand=demand,
+        protocols=protocols,
+        own=own,
+        also_named=[name for name in protocols if name not in own] if inputs.names_protocols(named) else [],
+        searched=searched,
+        not_applicable=not_applicable,
+        limits=limits,
+        profile=profile,
+        stalls=measurement.stalls if measurement else (),
+        leader=leader,
+        candidates=candidates,
+        unmeasured=unmeasured,
+        roles=roles,
+        sizes=sizes,
+        today=today,
+        most_zones=most_zones,
+        needed_per_region=_needed_per_region(given, matrix),
+    )
+
+
+def _most_zones(given: Planning, candidates: list[str], roles: RoleSites) -> int:
+    """If the replicas have nowhere to go but one region, a lower ``--per-region`` can only be meant for each zone."""
+    is_one_region = len({*map(named_region, candidates)}) == 1 and not roles.witnesses
+    if is_one_region and given.per_region < max(inputs.cluster_sizes(given.replicas or MIN_REPLICAS, sys.maxsize)):
+        return given.per_region * len(candidates)
+    return given.per_region
+
+
+def _needed_per_region(given: Planning, topology: Topology) -> dict[str, int]:
+    lists = {"--today": given.today, "--candidates": given.candidates}
+    needed = {flag: inputs.per_region_for(topology, flag, sites) for flag, sites in lists.items() if sites}
+    return {flag: count for flag, count in needed.items() if count > given.per_region}
+
+
+def _sizes(
+    given: Planning, topology: Topology, candidates: list[str], roles: RoleSites, most_zones: int | None
+) -> list[int]:
+    """The default sizes share a measured zone only if not even the smallest cluster fits otherwise."""
+    regions, zones = inputs.room(topology, candidates, most_zones)
+    if given.replicas or regions * given.per_region + zones + len(roles.witnesses) < MIN_REPLICAS:
+        regions, zones = inputs.room(topology, candidates, most_zones, per_zone=given.per_region)
+    return inputs.voter_counts(given.replicas, regions, given.per_region, roles, zones)
+
+
+def _demand(given: Planning, topology: Topology) -> Demand:
+    demand = Demand(
+        users=inputs.users(topology, given.users),
+        reads=inputs.fraction("--read-percent", given.read_percent),
+        read_by=inputs.read_mode(given),
+        leaderless_read_by="quorum" if given.read_by == "best" else "log",
+        route=given.route,
+        conflict=inputs.fraction("--conflict", given.conflict),
+        follower_reads=given.follower_reads,
+    )
+    if given.follower_reads and demand.read_by not in ("index", "lease"):
+        raise ConfigError("--follower-reads: needs --read-by index or lease")
+    return demand
+
+
+def _system_demand(given: Planning, demand: Demand) -> Demand:
+    """Plan a system without the witnesses and the fast reads that it lacks. Only the other protocols get them."""
+    if not given.system:
+        return demand
+    system = SYSTEMS[given.system]
+    demand = msgspec.structs.replace(demand, witnesses_serve=True, learners_forward=system.learners_forward_writes)
+    if not demand.reads or system.reads_by(demand.read_by):
+        return demand
+    return msgspec.structs.replace(demand, read_by=system.read_by, follower_reads=given.system == "etcd")
+
+
+def _with_roles(protocols: list[str], roles: RoleSites) -> tuple[list[str], dict[str, str]]:
+    """Return the protocols that support ``roles``, and the reason for each other one."""
+    excluded = [name for name in protocols if name in LEADERLESS and (roles.witnesses or roles.learners)]
+    if excluded == protocols:
+        raise ConfigError(f"--protocols {excluded[0]}: {_NO_ROLES_REASON}")
+    return [name for name in protocols if name not in excluded], dict.fromkeys(excluded, _NO_ROLES_REASON)

@@ -1,0 +1,370 @@
+"""The results of ``plan``: the recommended deployments and what their simulations measured."""
+
+import math
+from itertools import zip_longest
+from typing import Any, Final, Literal
+
+import msgspec
+
+from consensus_bench.inputs.disks.stalls import Stalls
+from consensus_bench.inputs.latency.loading import named_region
+from consensus_bench.inputs.latency.prices import Prices, is_on_aws
+from consensus_bench.inputs.notices import table_doubts
+from consensus_bench.measure.limits import Limit, LimitVerdict
+from consensus_bench.planner.conditions import Conditions
+from consensus_bench.planner.failures import Failure
+from consensus_bench.planner.search import Deployment, Loss, Objective, ReadMode, Search, region_of
+from consensus_bench.planner.systems.etcd_timeout import Choice, choose
+from consensus_bench.planner.systems.roles import Layout
+from consensus_bench.planner.systems.settings import (
+    SYSTEMS,
+    SystemDowntime,
+    SystemSettings,
+    system_settings,
+    vault_settings,
+)
+from consensus_bench.planner.timeouts import Timeouts, farthest_pair, timeouts_for
+from consensus_bench.scenario.scenario import MIN_REPLICAS
+from consensus_bench.scenario.shared_settings import FAILOVER_TIMEOUT_MS
+from consensus_bench.simulation.profiles import DEFAULT_PROFILE, Profile
+from consensus_bench.topology import Topology
+from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
+
+TOLERATED_RATE: Final = 0.05
+"""The fraction of leader crashes that may be followed by a spurious or failed election before timeouts are raised."""
+DEFAULT_RATE: Final = 200
+
+Flows = dict[tuple[str, str], float]
+
+
+class Traffic(msgspec.Struct, frozen=True):
+    """Gigabytes per million writes, keyed by source and destination region. Equal regions mean cross-zone traffic."""
+
+    protocol: str
+    replicas: tuple[str, ...]
+    gigabytes: Flows
+
+    @property
+    def total_gb(self) -> float:
+        """Total cross-region traffic."""
+        return math.fsum(gb for (a, b), gb in self.gigabytes.items() if named_region(a) != named_region(b))
+
+    @property
+    def cross_zone_gb(self) -> float:
+        """Total traffic between zones of the same region."""
+        return math.fsum(gb for (a, b), gb in self.gigabytes.items() if named_region(a) == named_region(b))
+
+    def unpriced(self, prices: Prices) -> list[tuple[str, str]]:
+        """The flows that have no price."""
+        return sorted(regions for regions in self.gigabytes if prices.price(*regions) is None)
+
+    def known_cost_usd(self, prices: Prices) -> float:
+        """The cost of the flows that have a price."""
+        return math.fsum((prices.price(*regions) or 0.0) * gb for regions, gb in self.gigabytes.items())
+
+    def cost_usd(self, prices: Prices) -> float | None:
+        """The total cost, or None if any flow has no price."""
+        return None if self.unpriced(prices) else self.known_cost_usd(prices)
+
+    def cost_range_usd(self, prices: Prices) -> tuple[float, float] | None:
+        """The total cost if each flow without a price has the lowest bundled price, and if it has the highest.
+
+        Those are AWS' prices, so traffic elsewhere that lacks a price has no cost range.
+        """
+        if self.unpriced(prices) and not any(is_on_aws(origin) for origin, _ in self.gigabytes):
+            return None
+        ranges = [(prices.price_range(*regions), gb) for regions, gb in self.gigabytes.items()]
+        lowest = math.fsum(low * gb for (low, _), gb in ranges)
+        highest = math.fsum(high * gb for (_, high), gb in ranges)
+        return lowest, highest
+
+
+class Validation(msgspec.Struct, frozen=True):
+    """The simulated latency and downtime of a deployment, in milliseconds.
+
+    Each downtime is a median of the deployment's ``Failure``: of one group of users, or of the worse one. It is
+    infinite if service did not resume.
+
+    - ``mean_ms``: the mean latency without a fault, with client sites weighted by their load.
+    - ``leader_dies_ms``: the downtime after a leader crash. EPaxos has no leader, so the crash hits the replica at the
+      site that would be best for a leader.
+    - ``downtime_ms``: for each region, the downtime after all its replicas crash.
+    - ``region_dies_ms``, ``worst_region``: the largest value in ``downtime_ms``, and its region.
+    - ``other_sites_ms``, ``crashed_site_ms``: for each region, and for a leader crash under the key "leader", the
+      downtime of the sites whose nearest replica survived, and of the rest. A key is missing if there is no such site.
+    - ``other_sites_trials_ms``, ``crashed_site_trials_ms``: the trials behind these two.
+    - ``violated``: the names of the violated properties.
+    - ``read_ms``, ``write_ms``: the mean latency of each kind of operation that the load has.
+    - ``p99_ms``: the p99 of each, or None if it has too few samples.
+    """
+
+    mean_ms: float
+    leader_dies_ms: float
+    region_dies_ms: float
+    violated: tuple[str, ...] = ()
+    worst_region: str = ""
+    downtime_ms: dict[str, float] = {}
+    other_sites_ms: dict[str, float] = {}
+    crashed_site_ms: dict[str, float] = {}
+    read_ms: float | None = None
+    write_ms: float | None = None
+    p99_ms: dict[str, float | None] = {}
+    other_sites_trials_ms: dict[str, tuple[float, ...]] = {}
+    crashed_site_trials_ms: dict[str, tuple[float, ...]] = {}
+
+
+class RoleEffect(msgspec.Struct, frozen=True):
+    """The recommended deployment after a ``change`` to the replicas of one ``role`` in ``region``.
+
+    ``traffic`` is per million operations of the planned mix.
+    """
+
+    change: Literal["none", "removed", "full voter"]
+    role: str
+    region: str
+    deployment: Deployment
+    traffic: Traffic | None
+
+
+class Elections(msgspec.Struct, frozen=True):
+    """The number of spurious elections (``needless``) and the time to elect a leader after each crash."""
+
+    timeouts: Timeouts
+    needless: int
+    leaderless_ms: list[float]
+
+
+class NamedProtocols(msgspec.Struct, frozen=True):
+    """The protocols that the user has named beside a system. Only the JSON output has their deployments.
+
+    ``validations`` pairs the best deployment of each family with its simulation, and ``traffic`` is that of the same.
+    """
+
+    found: Search
+    validations: list[tuple[Deployment, Validation]] = []
+    traffic: list[Traffic] = []
+
+
+class Plan(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of ``consensus-bench plan`` for the numbers of voters in ``sizes``.
+
+    ``rows`` are the ranked deployments and ``today`` is the user's current one. ``validations`` holds their
+    simulation results in that order. ``led`` is the best leader-based deployment, ``timeouts`` are recommended for it,
+    and ``elections`` are simulated with those timeouts. ``traffic`` covers the best deployment of each protocol family
+    and the current one, for writes of ``value_bytes`` bytes. ``outage_s`` is the user's target for the election time.
+
+    ``role_effects`` and ``per_kind_ms``, the mean latency by kind of operation and client site, describe the first row,
+    which need not be ``advised``. ``read_by`` is None without reads. ``not_applicable`` gives the reason for each
+    requested protocol that could not be ranked. ``system_downtimes`` are those of ``led`` under each system, by name.
+    ``led_per_kind_ms`` is ``per_kind_ms`` for ``led``, and ``monthly_traffic`` is the advised deployment's in a
+    month at ``rate`` operations per second. ``stalls`` are those of the scrape in ``profile``, and ``max_outage_s`` is
+    ``outage_s`` if the user gave it.
+
+    With a ``system``, the deployments are only its own, and ``leaderless`` is the best that it cannot run. ``p99_ms``
+    is then simulated by kind of operation at ``rate``. ``region_loss`` is the region whose loss causes the longest
+    downtime, and that downtime, or None for it if no majority remains.
+    """
+
+    topology: Topology
+    objective: Objective = "mean"
+    survive: Loss | None = None
+    found: Search
+    rows: list[Deployment]
+    sizes: list[int] = []
+    today: Deployment | None = None
+    validations: list[Validation] = []
+    led: Deployment | None = None
+    timeouts: Timeouts | None = None
+    elections: Elections | None = None
+    traffic: list[Traffic] = []
+    value_bytes: int = 0
+    prices: Prices
+    outage_s: float = 1.0
+    client_timeout_ms: float = FAILOVER_TIMEOUT_MS
+    conflict: float = 0.0
+    """The share of operations that take EPaxos' slow path."""
+    reads: float = 0.0
+    """The share of operations that are reads."""
+    read_by: ReadMode | None = None
+    leaderless_read_by: ReadMode = "log"
+    per_kind_ms: dict[str, dict[str, float]] = {}
+    role_effects: list[RoleEffect] = []
+    calculated_limits: list[LimitVerdict] = []
+    simulated_limits: list[LimitVerdict] = []
+    not_applicable: dict[str, str] = {}
+    system_downtimes: dict[str, SystemDowntime] = {}
+    led_per_kind_ms: dict[str, dict[str, float]] = {}
+    rate: float = DEFAULT_RATE
+    monthly_traffic: Traffic | None = None
+    profile: str | Profile = DEFAULT_PROFILE
+    stalls: tuple[Stalls, ...] = ()
+    max_outage_s: float | None = None
+    system: str = ""
+    leaderless: Deployment | None = None
+    named: NamedProtocols = NamedProtocols(Search([], [], 0))
+    p99_ms: dict[str, float | None] = {}
+    region_loss: tuple[str, SystemDowntime | None] | None = None
+    failures: list[Failure] = []
+    """What each failure costs the users of ``system``, at the recommended settings."""
+    failures_at_default: list[Failure] = []
+    """The same at the system's default, or nothing if that is recommended."""
+    route: Route = DEFAULT_ROUTE
+    has_own_load: bool = False
+    """Whether the user gave a rate or a value size. The advice then states its effect."""
+    round_robin_ms: list[float] = []
+    """For etcd, the mean network latency of its default client in each of the ``shown`` deployments."""
+    unmeasured: list[str] = []
+    """Sites that were not candidates because round-trip times are missing."""
+    setting_warnings: list[str] = []
+    given_limits: list[Limit] = []
+    needed_per_region: dict[str, int] = {}
+    """The flags that list more replicas in a region than ``--per-region`` allows, and that number."""
+
+    @property
+    def input_warnings(self) -> list[str]:
+        """The warnings on the settings and the latency table, which are also logged."""
+        return [*self.setting_warnings, *table_doubts(self.topology.warnings)]
+
+    @property
+    def violations(self) -> list[str]:
+        """The properties that were violated in the simulations."""
+        validations = [*self.validations, *(each for _, each in self.named.validations)]
+        by_deployment = [name for each in validations for name in each.violated]
+        by_system = [name for each in self.system_downtimes.values() for name in each.violated]
+        by_failure = [name for each in self.failures + self.failures_at_default for name in each.violated]
+        return list(dict.fromkeys(by_deployment + by_system + by_failure))
+
+    @property
+    def deployable_first(self) -> list[Deployment]:
+        """``rows``, starting with the leader-based deployments, which production systems can run."""
+        return sorted(self.rows, key=lambda each: each.leader is None)
+
+    @property
+    def advised(self) -> Deployment:
+        """The plan's one advice: the best deployment with a leader, if there is one. It is for its main protocol."""
+        return self.deployable_first[0]
+
+    @property
+    def limits(self) -> list[LimitVerdict]:
+        """The verdict on each limit for each protocol: that of the simulation, unless the closed form exceeds it."""
+        return [
+            calculated if simulated is None or calculated.verdict == "exceeded" else simulated
+            for calculated, simulated in zip_longest(self.calculated_limits, self.simulated_limits)
+        ]
+
+    @property
+    def deciding_limits(self) -> list[LimitVerdict]:
+        """The verdicts that decide the exit status: those of the advised protocol, or of one that their limit names."""
+        return [
+            each
+            for each in self.limits
+            if each.protocol in (self.advised.main_protocol, "all")
+            or Limit(each.protocol, each.measure, each.limit) in self.given_limits
+        ]
+
+    @property
+    def shown(self) -> list[tuple[Deployment, Validation | None]]:
+        """The ranked deployments and then the current one, each paired with its simulation results or None."""
+        return list(zip_longest([*self.rows, *([self.today] if self.today else [])], self.validations))
+
+    @property
+    def settings(self) -> list[SystemSettings]:
+        """The recommended timeouts, roles and read mode as settings for ``system`` and each that can run ``led``."""
+        if self.led is None or self.timeouts is None:
+            return []
+        roles = self.led.voters, self.led.witnesses, self.led.learners, self.led.preferred_leaders
+        voters, witnesses, learners, leaders = ([region_of(self.topology, site) for site in sites] for sites in roles)
+        coded = [region for region in voters + learners if not self.topology.names_location(region)]
+        cities = {region: self.topology.city(region) for region in coded}
+        layout = Layout(voters, witnesses, learners, leaders, self.read_by, cities)
+        able = [name for name, each in SYSTEMS.items() if each.can_run(self.led, self.read_by, self.route)]
+        systems = [each for each in self._settings_of(self.led, layout) if each.system.lower() in (self.system, *able)]
+        return [msgspec.structs.replace(each, downtime=self.system_downtimes.get(each.system)) for each in systems]
+
+    @property
+    def own_settings(self) -> SystemSettings | None:
+        """The settings of ``system``, if there is one."""
+        return next((each for each in self.settings if each.system.lower() == self.system), None)
+
+    @property
+    def etcd_timeout(self) -> Choice | None:
+        """How etcd's election timeout was chosen for ``led``."""
+        return None if self.led is None else self._etcd_timeout_of(self.led)
+
+    @property
+    def timeout_factor(self) -> float:
+        """How much longer than usual the timeouts of ``led`` had to be. It applies to all, to keep them comparable."""
+        if self.led is None or self.timeouts is None:
+            return 1
+        return self.timeouts.heartbeat_ms / timeouts_for(self.topology, self.led.voters).heartbeat_ms
+
+    def _timeouts_of(self, deployment: Deployment) -> Timeouts:
+        return timeouts_for(self.topology, deployment.voters).scaled(self.timeout_factor)
+
+    def _etcd_timeout_of(self, deployment: Deployment) -> Choice:
+        network_ms = self._timeouts_of(deployment).election_timeout_ms[0]
+        voters = deployment.voters
+        return choose(network_ms, farthest_pair(self.topology, voters)[0], len(voters), self.stalls, self.max_outage_s)
+
+    def _settings_of(self, deployment: Deployment, layout: Layout | None = None) -> list[SystemSettings]:
+        rtt_ms = farthest_pair(self.topology, deployment.replicas)[0]
+        etcd = self._etcd_timeout_of(deployment)
+        timeouts = self._timeouts_of(deployment)
+        found = system_settings(timeouts, rtt_ms, layout, etcd.election_timeout_ms)
+        return [*found, vault_settings(timeouts, rtt_ms, layout)] if self.system == "vault" else found
+
+    def conditions_of(self, deployment: Deployment) -> Conditions:
+        """A deployment whose only protocol stands for a system has that system's settings."""
+        systems = {each.system.lower(): each for each in self._settings_of(deployment)}
+        if self.system and deployment.protocols == (SYSTEMS[self.system].protocol,):
+            return Conditions(self.profile, systems[self.system], has_witnesses=False)
+        preset = next((each for each in systems.values() if deployment.protocols == (each.protocol,)), None)
+        return Conditions(self.profile, preset)
+
+    def scenario_keys(self, deployment: Deployment) -> dict[str, Any]:
+        """The user's settings beyond the demand. The scenario files and every run under the user's load have them."""
+        keys = self.conditions_of(deployment).changes(self.topology, deployment)
+        keys["client_timeout_ms"] = self.client_timeout_ms
+        return keys | {"workload": {"size": self.value_bytes, "rate": self.rate}}
+
+    def with_only(self, deployment: Deployment) -> Plan:
+        """Return the plan that advises one of the ``shown`` deployments, without what was computed for another."""
+        validation = self.validation_of(deployment)
+        round_robin_ms = self.round_robin_of(deployment)
+        has_settings = deployment.leader is not None and len(deployment.voters) >= MIN_REPLICAS
+        return msgspec.structs.replace(
+            self,
+            rows=[deployment],
+            today=None,
+            validations=[validation] if validation else [],
+            p99_ms=validation.p99_ms if validation and self.p99_ms else {},
+            round_robin_ms=[] if round_robin_ms is None else [round_robin_ms],
+            led=deployment if has_settings else None,
+            timeouts=self._timeouts_of(deployment) if has_settings else None,
+            elections=None,
+            traffic=[],
+            monthly_traffic=None,
+            per_kind_ms={},
+            led_per_kind_ms={},
+            role_effects=[],
+            calculated_limits=[],
+            simulated_limits=[],
+            system_downtimes={},
+            region_loss=None,
+            failures=[],
+            failures_at_default=[],
+        )
+
+    def objective_ms(self, deployment: Deployment) -> float:
+        """The objective without a failure."""
+        return {"mean": deployment.mean_ms, "p99": deployment.p99_ms, "worst": deployment.worst_ms}[self.objective]
+
+    def round_robin_of(self, deployment: Deployment) -> float | None:
+        """The entry of ``round_robin_ms`` for ``deployment``, if it has one."""
+        pairs = zip(self.shown, self.round_robin_ms, strict=False)
+        return next((ms for (each, _), ms in pairs if each == deployment), None)
+
+    def validation_of(self, deployment: Deployment) -> Validation | None:
+        """The simulation of ``deployment``, if there was one."""
+        simulated = [*self.shown, *self.named.validations]
+        return next((validation for each, validation in simulated if each == deployment), None)

@@ -1,0 +1,1 @@
+"""Translates a plan into settings for etcd, Consul, Vault and CockroachDB."""
