@@ -21,7 +21,7 @@ from matplotlib.patches import Rectangle
 
 import consensus_bench
 from consensus_bench.cli import running
-from consensus_bench.lab import long_work
+from consensus_bench.lab import time_estimate
 from consensus_bench.lab.lab import silent
 from consensus_bench.report.document.headline import headline
 from consensus_bench.report.formatting import display_name
@@ -255,8 +255,8 @@ def ignore_wall_time():
     """A slow machine must not add lines of progress, or change a study's estimate of its duration."""
     running.log_progress = lambda **_: silent
     running._LONG_PHASE_S = 3600
-    long_work.LONG_S = 86_400
-    long_work._duration = lambda _: "a few seconds"
+    time_estimate.LONG_S = 86_400
+    time_estimate._duration = lambda _: "a few seconds"
 
 
 def main(name, folder):

@@ -37,7 +37,7 @@ def _report(folders: tuple[str, ...], out: str | None, *, as_json: bool, quiet: 
     from consensus_bench.folder.manifest_file import read_manifest
     from consensus_bench.folder.typed_manifest import Manifest
     from consensus_bench.report.compare.write import write_comparison
-    from consensus_bench.report.load import load
+    from consensus_bench.report.comparison_folder import load
     from consensus_bench.scenario.ignored import warn_of
 
     first = Path(folders[0])

@@ -25,7 +25,7 @@ from consensus_bench.folder.files import RUNS
 from consensus_bench.inputs.manual import with_installed_examples
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.in_memory import IN_MEMORY, hold
-from consensus_bench.lab.likeness import Imported, alike, common_values
+from consensus_bench.lab.object_equality import Imported, alike, common_values
 
 CLASSES: Final = RUNS / "protocols"
 """The folder for classes that were extracted from a notebook or script."""

@@ -26,10 +26,10 @@ from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed, s
 from consensus_bench.measure.metrics.definition import RATE, TIME_UNTIL, Metric, metrics_in, samples_needed
 from consensus_bench.measure.metrics.weighted import WEIGHTED_COLUMNS, mean_by_share
 from consensus_bench.report.common.outcomes.weighted_availability import availability_by_share
+from consensus_bench.report.comparison_folder import ComparisonFolder, load, read_table
 from consensus_bench.report.elections import ElectionTimes
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.frames import Frame, Series, split_by
-from consensus_bench.report.load import ComparisonFolder, load, read_table
 from consensus_bench.report.readers import kind_of
 from consensus_bench.simulation.clients import START_WITHIN_NS
 

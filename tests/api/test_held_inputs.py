@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 import consensus_bench
 from consensus_bench import ConfigError, load_topology
-from consensus_bench.api.held_inputs import with_held_inputs
+from consensus_bench.api.data_frames import with_held_inputs
 from consensus_bench.api.keywords import plain
 from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.files import reading

@@ -17,7 +17,7 @@ from consensus_bench.checking.soak.campaign import Soak, run_soak
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import find_protocol
 from consensus_bench.lab.user_protocols import definition_of, spec_of
-from consensus_bench.report.load import load as load_comparison
+from consensus_bench.report.comparison_folder import load as load_comparison
 
 EXAMPLE = Path(__file__).parents[2] / "docs" / "examples" / "fixed_primary.py"
 OLDER = Path(__file__).parents[1] / "report" / "older"

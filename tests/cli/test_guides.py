@@ -16,7 +16,7 @@ from consensus_bench.cli import group
 from consensus_bench.lab import cpu_limit
 from consensus_bench.lab.lab import Lab
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 
 ROOT = Path(__file__).parents[2]
 GUIDES = ("tutorial", "ci", "planning", "failover", "throughput", "studies", "workloads", "live", "player")

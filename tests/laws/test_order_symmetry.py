@@ -10,7 +10,7 @@ from checking_helpers import slow_except
 
 import consensus_bench
 from consensus_bench.report.compare.lag import falling_behind
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 
 A, B, C = (f"us-east-1{zone}" for zone in "abc")
 ZONES = {"sites": [A, B, C], "leader": A, "client_sites": ["Oregon=3", "Dublin"], "protocols": ["raft", "epaxos"]}

@@ -14,8 +14,8 @@ from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.files.output import check_output, writing
 from consensus_bench.lab import cpu_limit
 from consensus_bench.measure.execution import measure
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.report.formatting import display_name
-from consensus_bench.report.load import load
 from consensus_bench.report.topics.throughput import ESTIMATED
 from consensus_bench.scenario.run_list import two_digits
 from tools.results import (

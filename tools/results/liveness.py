@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract.registry import find_protocol
-from consensus_bench.experiments.elections.backoff import PROTOCOL, Backoff, decide, phase_ns, summary, tail_bound
 from consensus_bench.folder.elections import Decision, needing_more
 from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_csv
 from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.lab.cpu_limit import cores
 from consensus_bench.simulation.network import parse_jitter
+from tools.results.backoff import PROTOCOL, Backoff, decide, phase_ns, summary, tail_bound
 from tools.results.backoff_figure import MAX_BALLOTS, draw_backoff
 from tools.results.pages import RESULTS, replace_block, run_parts, table
 from tools.results.runs import comparison

@@ -5,7 +5,7 @@ from io import StringIO
 from rich.console import Console
 
 from consensus_bench.report.compare.terminal import print_summary
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 from tools.results.accuracy import table_by_system
 from tools.results.findings import further_findings, main_findings
 from tools.results.pages import RESULTS, ROOT, replace_block

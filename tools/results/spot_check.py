@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import pandas as pd
 
 import consensus_bench
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 from tools.results import baselines, failover, groups, load_map, protection, reads, sensitivity, winner_runs
 from tools.results.pages import RESULTS
 from tools.results.runs import checked

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 from consensus_bench.measure.metrics.backlog import backlog
 from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.measure.operations import Window, operations_of
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Row, records
-from consensus_bench.report.load import load
 from consensus_bench.report.topics.throughput import ESTIMATED
 from consensus_bench.scenario.resolve import Setup, prepare
 from consensus_bench.scenario.run_list import run_settings, two_digits

@@ -12,7 +12,7 @@ from mkdocs.structure.files import File, Files
 from mkdocs.structure.pages import Page
 from mkdocs.structure.toc import get_toc
 
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 from tools.website.keywords import KEYWORDS, WEIGHTS
 from tools.website.navigation import ENTRANCES, sections
 from tools.website.pages import Site, address, collect, headings, keep_percent_signs

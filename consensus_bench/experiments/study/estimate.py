@@ -9,7 +9,7 @@ import msgspec
 
 from consensus_bench.experiments.study.parts import Part, shortened
 from consensus_bench.experiments.study.spec import FIXED_OPERATIONS, Study, result_of
-from consensus_bench.lab.long_work import LONG_S, running_time
+from consensus_bench.lab.time_estimate import LONG_S, running_time
 
 BLOCK_BYTES: Final = 4096
 """The assumed file system block size, for estimating disk use."""

@@ -9,11 +9,11 @@ from consensus_bench.measure.metrics.intervals import Interval
 from consensus_bench.report.common.estimates import plus_minus
 from consensus_bench.report.common.outcomes.caveats import has_outage
 from consensus_bench.report.compare.runs import latency_runs
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.document.blocks import Block, Table, Text
 from consensus_bench.report.formatting import display_name, number
 from consensus_bench.report.frames import records
 from consensus_bench.report.intervals import Sample, interval_table
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.topics.latency import MIN_SAMPLES, OWN
 from consensus_bench.report.topics.latency_doubts import fairness_doubts
 

@@ -9,8 +9,8 @@ from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, with_local
 from consensus_bench.report.common.outcomes.impact import times_by_seed
 from consensus_bench.report.common.setup.conditions import election_timeouts
 from consensus_bench.report.common.setup.groups import has_several_groups
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.frames import Frame
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 
 INTERRUPTED_WAIT: Final = "failover_crashed_site_wait_ms"

@@ -14,9 +14,9 @@ from consensus_bench.report.common.places import Places
 from consensus_bench.report.compare.latency import site_rows
 from consensus_bench.report.compare.rough_tails import with_rough_tails
 from consensus_bench.report.compare.runs import latency_runs, scorecard_column
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.estimates import NOT_MEASURED, exact
 from consensus_bench.report.formatting import percent
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 from consensus_bench.report.topics.availability import AVAILABILITY
 from consensus_bench.report.topics.latency import MEDIAN, MIN_SAMPLES, OWN, own_names, percentile_row

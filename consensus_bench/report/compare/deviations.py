@@ -7,8 +7,8 @@ from consensus_bench.contract.text import joined
 from consensus_bench.folder.comparison import KEY_SETTINGS, RECOVERIES
 from consensus_bench.folder.typed_manifest import Deviation
 from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.formatting import plural
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.notes import condition
 
 _LEFT_OUT: Final = {"faults": "the listed faults", "nemesis": "the random faults", "processes": "the user processes"}

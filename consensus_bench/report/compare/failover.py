@@ -44,11 +44,11 @@ from consensus_bench.report.compare.deviations import deviation_notes, deviation
 from consensus_bench.report.compare.runs import scorecard_column
 from consensus_bench.report.compare.samples.too_fast import too_fast
 from consensus_bench.report.compare.throughput import has_estimates
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, method
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.frames import Frame, split_by
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import as_notes, condition

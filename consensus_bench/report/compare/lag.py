@@ -4,9 +4,9 @@ import math
 
 from consensus_bench.contract.text import joined
 from consensus_bench.report.common.places import Places
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.formatting import display_name, under_each
 from consensus_bench.report.frames import Frame, records
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.notes import as_notes
 from consensus_bench.report.topics.maxima import configured, maxima
 from consensus_bench.report.topics.throughput import three_digits

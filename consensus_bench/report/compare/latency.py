@@ -15,8 +15,8 @@ from consensus_bench.report.compare.rough_tails import with_rough_tails
 from consensus_bench.report.compare.runs import latency_runs
 from consensus_bench.report.compare.samples.latency_rows import conflict_levels
 from consensus_bench.report.compare.samples.summary import load_sweep
+from consensus_bench.report.comparison_folder import ComparisonFolder, own_floors
 from consensus_bench.report.formatting import display_name
-from consensus_bench.report.load import ComparisonFolder, own_floors
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import ALL_SITES, Row, Topic
 from consensus_bench.report.notes import as_notes

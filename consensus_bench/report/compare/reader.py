@@ -13,12 +13,12 @@ from consensus_bench.report.compare.page.step_by_step import critical_path_figur
 from consensus_bench.report.compare.plots.figures import RunWithFigures
 from consensus_bench.report.compare.plots.metrics import metric_figures
 from consensus_bench.report.compare.scores import comparison_scores
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.report.document.blocks import Block
 from consensus_bench.report.document.screens import topic_blocks
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.intervals import Sample, WithIntervals
 from consensus_bench.report.latencies import WithLatencies
-from consensus_bench.report.load import load
 from consensus_bench.report.memo import shared
 from consensus_bench.report.model import Topic
 from consensus_bench.report.notes import Note, as_notes

@@ -8,8 +8,8 @@ from msgspec.structs import replace
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS
 from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.measure.metrics.weighted import operation_weights
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.frames import Frame, split_by
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row
 from consensus_bench.report.noisy_tails import is_wide, percentile_interval

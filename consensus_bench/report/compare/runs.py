@@ -9,8 +9,8 @@ from consensus_bench.report.common.outcomes.caveats import TOO_SHORT
 from consensus_bench.report.common.outcomes.verdicts import injected_rows
 from consensus_bench.report.common.setup.groups import has_several_groups, longest_waits_ms
 from consensus_bench.report.compare.samples.too_fast import too_fast
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.frames import Frame, Series
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 from consensus_bench.simulation.faults.parsing import fault_line, parse_fault

@@ -7,8 +7,8 @@ from consensus_bench.report.common.outcomes.verdicts import notable_tolerance
 from consensus_bench.report.compare.failover import failover_scores, failover_topic
 from consensus_bench.report.compare.runs import latency_runs
 from consensus_bench.report.compare.throughput import throughput_scores
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.frames import Frame, protocol_table, records
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembering
 from consensus_bench.report.model import Row
 from consensus_bench.report.topics.downtime_scores import single_measures, values_of

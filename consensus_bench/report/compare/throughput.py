@@ -10,11 +10,11 @@ from consensus_bench.report.common.outcomes.caveats import saturated, with_local
 from consensus_bench.report.common.setup.presets import saturated_without, searched_with, system_presets
 from consensus_bench.report.compare.samples.summary import kinds_of, latency_name, load_sweep
 from consensus_bench.report.compare.samples.too_fast import too_fast
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Table, method
 from consensus_bench.report.document.listing import listing_table
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.frames import Frame
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Topic
 from consensus_bench.report.topics.latency import MIN_SAMPLES

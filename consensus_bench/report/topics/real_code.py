@@ -6,7 +6,7 @@ from typing import Any, Final
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import split_entry
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.report.load import ComparisonFolder
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.simulation.faults.targets import parse_selector
 
 EPAXOS_CAVEATS: Final = {

@@ -5,9 +5,9 @@ from itertools import combinations, pairwise
 import pytest
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.elections.backoff import Backoff, decide, exposure, phase_ns, summary, tail_bound
 from consensus_bench.folder.elections import Decision, needing_more
 from consensus_bench.inputs.latency.loading import load_topology
+from tools.results.backoff import Backoff, decide, exposure, phase_ns, summary, tail_bound
 
 ALL = (0, 1, 2, 3, 4)
 EQUAL_NS = tuple(tuple(0 if a == b else 35_000_000 for b in ALL) for a in ALL)

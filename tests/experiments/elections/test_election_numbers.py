@@ -7,12 +7,12 @@ from four_sites import TABLE
 from pytest import approx
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.experiments.elections import backoff
-from consensus_bench.experiments.elections.backoff import Backoff
 from consensus_bench.folder.elections import Decision, needing_more
 from consensus_bench.scenario.election_setup import prepare, scenario_text
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.ignored import ignored_fields
+from tools.results import backoff
+from tools.results.backoff import Backoff
 
 MS = 1_000_000
 DELAYS_NS = tuple(tuple(ms * MS for ms in row) for row in ((0, 20, 35), (20, 0, 50), (35, 50, 0)))

@@ -15,7 +15,7 @@ from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_csv
 from consensus_bench.inputs.latency.frames import csv_bytes
 from consensus_bench.inputs.latency.loading import load_topology
-from consensus_bench.report.load import read_table
+from consensus_bench.report.comparison_folder import read_table
 
 NAMES = ["=1+1", "'=A2", "@home", "-x, y", "+lab", "'t Zand"]
 TEXT = st.text(" \t\r\n'\",=+-@1a\uff1d", max_size=5)

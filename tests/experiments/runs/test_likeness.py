@@ -2,7 +2,7 @@
 
 from abc import ABCMeta
 
-from consensus_bench.lab.likeness import Imported, common_values
+from consensus_bench.lab.object_equality import Imported, common_values
 
 
 def values_of_subclass(metaclass, delay_ms):

@@ -8,7 +8,7 @@ from four_sites import data_with, setup_with
 
 from consensus_bench.api.running import run_experiment
 from consensus_bench.experiments.elections import run as elections
-from consensus_bench.lab import long_work
+from consensus_bench.lab import time_estimate
 from consensus_bench.lab.lab import Lab, Store
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.run_list import plan
@@ -26,10 +26,10 @@ def stop(*_):
 
 @pytest.fixture(autouse=True)
 def clock(monkeypatch):
-    for module in (long_work, elections):
+    for module in (time_estimate, elections):
         monkeypatch.setattr(module, "perf_counter", itertools.count().__next__)
-    monkeypatch.setattr(long_work, "_SAMPLE_OPERATIONS", 120)  # 10 ms per operation, with its analysis
-    monkeypatch.setattr(long_work, "_SLOW_OPERATION_S", 1)
+    monkeypatch.setattr(time_estimate, "_SAMPLE_OPERATIONS", 120)  # 10 ms per operation, with its analysis
+    monkeypatch.setattr(time_estimate, "_SLOW_OPERATION_S", 1)
 
 
 def minutes(lines):
@@ -45,13 +45,13 @@ def test_the_time_is_that_of_the_unfinished_operations(jobs, finished, expected,
     lab = Lab(Store(tmp_path, simulator=lambda *_: Outcome([], None)), notify=lines.append)
     lab.outcomes(plan(setup)[:finished])
     lab.plan_runs(plan(setup)[::2])
-    long_work.announce_runs(lab, setup, likely=plan(setup)[1::2])
+    time_estimate.announce_runs(lab, setup, likely=plan(setup)[1::2])
     assert minutes(lines) == expected
 
 
 def test_more_processes_do_not_shorten_the_longest_task():
     lines = []
-    long_work.announce(lines.append, [600, 60, 60], 1, 3, [])
+    time_estimate.announce(lines.append, [600, 60, 60], 1, 3, [])
     assert minutes(lines) == [10]
 
 

@@ -21,7 +21,7 @@ from consensus_bench.lab.manifest import manifest_settings
 from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.measure.execution import measure
 from consensus_bench.measure.trial import run_trial
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan

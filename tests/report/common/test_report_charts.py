@@ -11,7 +11,7 @@ from blank_figures import skip_rendering
 
 from consensus_bench import write_report
 from consensus_bench.report.compare.write import draw_panels
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 
 
 def series_in(html: str) -> list[dict]:

@@ -16,8 +16,8 @@ from consensus_bench.report.compare.page.over_time import TIMELINES
 from consensus_bench.report.compare.page.sections import sections
 from consensus_bench.report.compare.summary import comparison_topics, setup_lines
 from consensus_bench.report.compare.terminal import print_details, print_summary
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.report.document.blocks import figure_names, texts_in
-from consensus_bench.report.load import load
 from consensus_bench.report.topics.real_code import EPAXOS_CAVEATS, FAILOVER_CAVEAT, joint_caveat
 
 REFERENCE = Path(__file__).parents[3] / "results/reference"

@@ -8,7 +8,7 @@ from comparison_rows import printed
 from consensus_bench.folder.latency_tables import FAULTS
 from consensus_bench.report.compare.scores import comparison_scores
 from consensus_bench.report.compare.summary import setup_lines
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 
 
 @pytest.mark.slow

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
 from consensus_bench.report.compare.throughput import throughput_topic, traced_hot_share
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.report.notes import notes_among
 from consensus_bench.report.topics.real_code import estimate_caveats
 

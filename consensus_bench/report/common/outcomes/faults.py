@@ -8,9 +8,9 @@ from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import named_target
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame, records, split_by
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.notes import condition
 from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import KINDS, AdminCommand, Fault

@@ -5,9 +5,9 @@ from consensus_bench.contract.quorums import replicas_in
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.common.places import Places
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame, records
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT
 from consensus_bench.simulation.faults.kinds import ChangeMembers
 from consensus_bench.simulation.faults.parsing import parse_fault

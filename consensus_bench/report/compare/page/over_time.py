@@ -7,10 +7,10 @@ from consensus_bench.report.common.outcomes.faults import effects, kind_descript
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.setup.members import membership_changes
 from consensus_bench.report.compare.plots.over_time import before_and_after
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Table, Text, method
 from consensus_bench.report.formatting import under_each
 from consensus_bench.report.frames import records
-from consensus_bench.report.load import ComparisonFolder
 
 TIMELINES: Final = ("timeline", "latency_timeline")
 

@@ -21,10 +21,10 @@ from consensus_bench.report.compare.samples.latency_rows import breakdown_at, ph
 from consensus_bench.report.compare.samples.stale_reads import labelled
 from consensus_bench.report.compare.samples.summary import by_site_and_protocol, sites_of
 from consensus_bench.report.compare.throughput import throughput_topic
+from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.frames import Series as Column
-from consensus_bench.report.load import ComparisonFolder
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Measure, Row
 from consensus_bench.report.ranking import gap

@@ -23,8 +23,8 @@ from consensus_bench.measure.metrics.intervals import (
 from consensus_bench.report.common.estimates import plus_minus
 from consensus_bench.report.compare.confidence import confidence_blocks
 from consensus_bench.report.compare.samples.warmup import transient_length, warm_up_warning
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.report.document.blocks import tables_in
-from consensus_bench.report.load import load
 from consensus_bench.report.memo import remembering
 
 PAIRS = st.lists(st.tuples(*[st.floats(1, 1000)] * 2), min_size=2, max_size=8)

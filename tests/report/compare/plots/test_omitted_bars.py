@@ -10,8 +10,8 @@ from matplotlib.figure import Figure
 from consensus_bench.api.regressions import DiffResult
 from consensus_bench.measure.metrics.intervals import Interval
 from consensus_bench.report.compare.plots import charts, row_charts
+from consensus_bench.report.comparison_folder import load
 from consensus_bench.report.diff import Change
-from consensus_bench.report.load import load
 
 NEAR, FAR = run_folder.SITES
 

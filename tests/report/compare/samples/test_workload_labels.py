@@ -9,7 +9,7 @@ import run_folder
 from consensus_bench.experiments.comparison.workloads import WorkloadName
 from consensus_bench.report.compare.latency import workload_rows
 from consensus_bench.report.compare.page.latency import choices_tables
-from consensus_bench.report.load import load
+from consensus_bench.report.comparison_folder import load
 
 
 def with_workloads(folder, names):
