@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.files.checksums import matches, sha256_of
@@ -16,7 +16,7 @@ from consensus_bench.scenario.input_names import Input, inputs_in
 from consensus_bench.scenario.saved_inputs import saved_checksum
 from consensus_bench.simulation.operations import KINDS
 
-_Difference: TypeAlias = tuple[str, Any, Any]
+type _Difference = tuple[str, Any, Any]
 """Where two inputs differ, and their values there."""
 
 

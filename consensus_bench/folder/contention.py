@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator
 from itertools import islice
 from statistics import fmean
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
@@ -12,7 +12,7 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.workloads.trace_replay import Replay
 from consensus_bench.simulation.workload import Operation, Workload, operations, with_locality
 
-_Operation: TypeAlias = tuple[Hashable, str, Hashable]
+type _Operation = tuple[Hashable, str, Hashable]
 """Its site, kind and key."""
 _SAMPLE: Final = 2000
 """The operations that are drawn for each client site."""

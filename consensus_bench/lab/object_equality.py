@@ -14,7 +14,7 @@ from inspect import getattr_static, isdatadescriptor
 from logging import Logger
 from pathlib import PurePath
 from types import CodeType, FunctionType, ModuleType, NoneType
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 _PLAIN: Final = (NoneType, bool, int, float, str, bytes)
 _BOOKKEEPING: Final = frozenset({
@@ -29,7 +29,7 @@ _LOOKAHEAD: Final = 20
 """How many instructions after a global may select one of its fields."""
 _IMPORTERS: Final = frozenset({"import_module", "__import__"})
 
-_Parts: TypeAlias = Callable[[Any, object], Sequence[object]]
+type _Parts = Callable[[Any, object], Sequence[object]]
 
 
 class Imported(NamedTuple):

@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -95,7 +95,7 @@ def planner(
     return plan
 
 
-Experiment: TypeAlias = Callable[[Setup, Lab], Results | None]
+type Experiment = Callable[[Setup, Lab], Results | None]
 """Asks the lab for runs and returns their tables, or None if a closed lab has too few."""
 
 

@@ -4,7 +4,7 @@ import math
 from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final
 
 from consensus_bench.folder.latency_tables import ALL, Row, read_csv
 from consensus_bench.measure.metrics.intervals import median_interval
@@ -16,7 +16,7 @@ COLUMNS: Final = (
 )  # fmt: skip
 _FAILOVER_METRICS: Final = ("detect", "elect", "unavailable")
 
-_Key: TypeAlias = tuple[str, ...]
+type _Key = tuple[str, ...]
 
 
 def deviations(simulated: Path, measured: Path) -> Iterator[Row]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 from random import Random
-from typing import Any, TypeAlias
+from typing import Any
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.live.clients import Clients
@@ -18,7 +18,7 @@ from consensus_bench.simulation.faults.targets import choose, needs_leader, pars
 from consensus_bench.simulation.operations import NEVER
 from consensus_bench.simulation.randomness import plain_stream
 
-_Active: TypeAlias = tuple[str, Callable[[], None]]
+type _Active = tuple[str, Callable[[], None]]
 """The affected sites or links (empty if there are none), and the function that ends the fault."""
 
 

@@ -6,14 +6,14 @@ version 5 the ``parts`` of a violation, and version 6 replies to clients.
 
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from consensus_bench.migrations.defaults import FIRST_RELEASE, SECOND_RELEASE, former_options
 from consensus_bench.migrations.nested import Data
 from consensus_bench.migrations.trace_text import StateParser, disputed_position, readable, with_parts
 from consensus_bench.migrations.trace_values import typed_record
 
-IsShipped: TypeAlias = Callable[[str, set[tuple[str, str]]], bool]
+type IsShipped = Callable[[str, set[tuple[str, str]]], bool]
 """Whether a protocol, which sends these fields of these kinds of message, is or extends a shipped one."""
 
 _FIRST: Final = "e1476ae"

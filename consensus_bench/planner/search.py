@@ -30,8 +30,8 @@ from consensus_bench.topology.geography import check_locations, far_enough
 from consensus_bench.topology.matrix import Topology, split_zone, zone_name
 
 Numbers: TypeAlias = NDArray[np.float64]
-Places: TypeAlias = NDArray[np.intp]
-Flags: TypeAlias = NDArray[np.bool_]
+type Places = NDArray[np.intp]
+type Flags = NDArray[np.bool_]
 Objective: TypeAlias = Literal["mean", "p99", "worst"]
 Loss: TypeAlias = Literal["region", "leader"]
 ReadMode: TypeAlias = Literal["log", "index", "lease", "quorum", "local"]

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from consensus_bench.folder.scores import OF_COMMAND, OF_STUDY
 from consensus_bench.measure.limits import DOUBTS, Measurements
@@ -20,7 +20,7 @@ from consensus_bench.report.topics.downtime_scores import fault_doubts, fault_sc
 from consensus_bench.report.topics.latency_scores import Scores, latency_evidence
 from consensus_bench.scenario.study_grid import format_point
 
-_Rows: TypeAlias = Iterator[dict[str, Any]]
+type _Rows = Iterator[dict[str, Any]]
 
 
 def _of_table(scores: Frame) -> _Rows:

@@ -6,7 +6,7 @@ that flags, ``[options."*"]`` and a study's ``[vary]`` still override a recorded
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -14,7 +14,7 @@ from consensus_bench.contract import Replica
 from consensus_bench.contract.registry import GROUPED, display_name, find_protocol, split_entry, with_labels
 from consensus_bench.migrations.defaults import OF_CLASS
 
-OptionTables: TypeAlias = Mapping[str, Mapping[str, Any]]
+type OptionTables = Mapping[str, Mapping[str, Any]]
 """Protocol name or label -> option -> value."""
 
 _SET_BY_ELECTIONS: Final = ("election_timeout_ms", "heartbeat_ms", "pre_vote", "check_quorum")

@@ -4,7 +4,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from statistics import median
-from typing import Final, TypeAlias
+from typing import Final
 
 import pandas as pd
 
@@ -71,7 +71,7 @@ _PROTOCOLS: Final = {
 _EXAMPLES: Final = ("docs/examples/swift_raft.py:SwiftRaft",)
 """These are not shipped as protocols, so only the table by system has them."""
 
-_Errors: TypeAlias = list[float | None]
+type _Errors = list[float | None]
 """Relative errors. None stands for a measurement for which the simulation has no result."""
 
 

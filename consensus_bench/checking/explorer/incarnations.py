@@ -6,7 +6,7 @@ Protocols store and forward the tag like any other result. ``without_tag`` remov
 """
 
 from bisect import insort
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 
@@ -14,9 +14,9 @@ from consensus_bench.checking.harness.server import encode_results
 from consensus_bench.contract import Command, Key, Message, Snapshot, apply, image
 from consensus_bench.contract.context import COMMIT, DECIDE, EXECUTE, READ
 
-ReadResults: TypeAlias = tuple[tuple[tuple[int, int], int | None], ...]
+type ReadResults = tuple[tuple[tuple[int, int], int | None], ...]
 """The results of reads that bypassed the log, sorted by (client, sequence)."""
-Incarnation: TypeAlias = tuple[tuple[tuple[Any, Command, Any], ...], tuple[Command, ...], ReadResults]
+type Incarnation = tuple[tuple[tuple[Any, Command, Any], ...], tuple[Command, ...], ReadResults]
 """Commits as (position, command, decision or None) in position order, executed commands in order, and reads."""
 
 NEW: Final[Incarnation] = ((), (), ())

@@ -32,7 +32,7 @@ from consensus_bench.contract.context import (
 from consensus_bench.contract.errors import at_least
 from consensus_bench.contract.steps import Deliver, Input, Request, Start, Timer, step
 
-Timers: TypeAlias = Literal["any", "patient"]
+type Timers = Literal["any", "patient"]
 """When a timer may fire: at "any" moment, or only after a round trip ("patient").
 
 A patient timer waits for two waves of messages. The first wave is everything in flight when the timer is set, and the
@@ -42,14 +42,14 @@ such as the backoff after a Nack, may fire at any moment.
 """
 SHORT: Final = "short"
 """A marker in a replica's timer set: the timer was last set to less than the normal timeout."""
-Network: TypeAlias = Literal["any", "fifo"]
+type Network = Literal["any", "fifo"]
 """The delivery order on a link."""
-Envelope: TypeAlias = tuple[int, int, Message, int, int]
+type Envelope = tuple[int, int, Message, int, int]
 """(source, to, message, first, second). The last two are bit masks of the replicas whose patient timer waits for this
 message as part of the first or second wave (see ``Timers``)."""
 Action: TypeAlias = tuple[str, int, int, str]
 """("deliver", source, to, message type) or ("time-out", replica, replica, name)."""
-State: TypeAlias = tuple[tuple[int, ...], tuple[Envelope, ...]]
+type State = tuple[tuple[int, ...], tuple[Envelope, ...]]
 Sent: TypeAlias = tuple[int, Message]
 
 

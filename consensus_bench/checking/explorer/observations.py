@@ -12,7 +12,7 @@ from consensus_bench.contract import Command, PropertyViolated, Snapshot
 from consensus_bench.contract.context import COMMIT, DECIDE, EXECUTE, INSTALL, TAKE_SNAPSHOT
 from consensus_bench.verification.online import EXECUTION_ORDER, VALIDITY, Verifier
 
-Incarnations: TypeAlias = tuple[Incarnation, ...]
+type Incarnations = tuple[Incarnation, ...]
 """A replica's past incarnations in canonical order, followed by the current one."""
 Broken: TypeAlias = tuple[str, str] | None
 """A violation as (property, detail), or None."""

@@ -1,7 +1,6 @@
 """Finds a shortest execution that satisfies a reachability property."""
 
 from collections import deque
-from typing import TypeAlias
 
 from consensus_bench.checking.explorer.campaign import Campaign, Report
 from consensus_bench.checking.explorer.counterexample import event_of, execute
@@ -11,7 +10,7 @@ from consensus_bench.checking.harness.trace import Trace
 
 _MAX_STATES = 300_000
 
-_State: TypeAlias = tuple[tuple[int, ...], int]
+type _State = tuple[tuple[int, ...], int]
 
 
 def witness(campaign: Campaign, report: Report) -> Trace | None:

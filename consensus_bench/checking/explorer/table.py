@@ -5,12 +5,12 @@ A global state is a 64-bit integer with a bit field per replica, and one for fau
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 import numpy as np
 import numpy.typing as npt
 
-States: TypeAlias = npt.NDArray[np.int64]
+type States = npt.NDArray[np.int64]
 
 CHUNK: Final = 1 << 18
 """The number of states expanded at once, which limits the size of temporary arrays."""

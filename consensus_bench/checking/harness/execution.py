@@ -373,9 +373,9 @@ class Execution(Observer):
             self.violation = Violation(property=name, detail=detail, position=typed_position(position))
 
 
-_Invoked: TypeAlias = Mapping[tuple[int, int], int]
+type _Invoked = Mapping[tuple[int, int], int]
 """The time of each invocation, by (client, sequence)."""
-_Responses: TypeAlias = Mapping[tuple[int, int], tuple[int | None, int]]
+type _Responses = Mapping[tuple[int, int], tuple[int | None, int]]
 """The result and time of each response, by (client, sequence)."""
 
 

@@ -1,7 +1,7 @@
 """Replies to clients (``Context.reply``) in the checkers, and the responses to which they can lead."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from consensus_bench.contract import Cluster, Command, Message, Options, Replica, ReplicaId
 from consensus_bench.contract.replies import accepted_replica
@@ -16,7 +16,7 @@ class Reply(NamedTuple):
     result: int | None
 
 
-Completion: TypeAlias = tuple[Reply, tuple[Reply, ...]]
+type Completion = tuple[Reply, tuple[Reply, ...]]
 """The reply whose result a client accepts, and all replies that it then holds, by replica."""
 
 

@@ -9,7 +9,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from itertools import combinations, zip_longest
-from typing import Final, TypeAlias
+from typing import Final
 
 from consensus_bench.contract import Cluster, ConfigError
 from consensus_bench.contract.replica import NS_PER_MS
@@ -24,7 +24,7 @@ from consensus_bench.topology.deployment import distinct_sites
 from consensus_bench.topology.geography import check_locations, far_enough
 from consensus_bench.topology.matrix import split_zone
 
-_Places: TypeAlias = tuple[int, ...]
+type _Places = tuple[int, ...]
 _STARTS: Final = 6
 """The search starts from the scenario's sites, and from this many of the best clusters of neighbouring sites."""
 _SLOW_SHARES: Final = (0.0, 0.25, 1.0)

@@ -7,7 +7,7 @@ not checked.
 
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from itertools import zip_longest
-from typing import Any, Final, Literal, TypeAlias
+from typing import Any, Final, Literal
 
 import msgspec
 
@@ -19,7 +19,7 @@ _SCOPE: Final = (
     "leases never expire. Only each key's values are checked; revisions, transaction conditions, atomicity across "
     "keys, lease revocation and keys missing from a range response are not"
 )
-_Access: TypeAlias = tuple[str, str, Hashable, Hashable]
+type _Access = tuple[str, str, Hashable, Hashable]
 """One access to a key: (key, "get" or "put", value written, value read)."""
 
 

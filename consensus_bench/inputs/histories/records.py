@@ -7,7 +7,7 @@
 import re
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from functools import lru_cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from consensus_bench.inputs.histories.edn import EdnError, Map, write
 from consensus_bench.inputs.histories.fields import FALSE, error_text, from_json, read_json, timestamp, word
@@ -20,7 +20,7 @@ from consensus_bench.inputs.histories.recorded import (
     from_intervals,
 )
 
-Record: TypeAlias = tuple[int, dict[str, Any]]
+type Record = tuple[int, dict[str, Any]]
 """The offset of a record in the text, and its fields."""
 
 _FIELDS: Final = {

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from consensus_bench.inputs.tabular.nested import json_value
 
@@ -14,7 +14,7 @@ _HOP: Final = re.compile(r"^[ \t]*(?P<number>\d{1,3})\.(?:\|--| AS\S+) +(?P<host
 _CSV_START: Final = re.compile(r"^Mtr_Version,", re.M)
 _JSON_START: Final = re.compile(r'\{\s*"report"\s*:\s*\{\s*"(?:mtr|hubs)"')
 
-_Hop: TypeAlias = tuple[int, str, Mapping[str, object]]
+type _Hop = tuple[int, str, Mapping[str, object]]
 """A line number, a host and its statistics by title."""
 
 

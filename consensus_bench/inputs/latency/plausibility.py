@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from statistics import median
-from typing import Final, TypeAlias
+from typing import Final
 
 from consensus_bench.topology.geography import distance_km, fibre_floor_ms
 from consensus_bench.topology.matrix import ZONE_RTT_MS, Location, is_region_code, split_zone
@@ -20,8 +20,8 @@ _MAX_DETOUR: Final = 30
 _SUBSECOND: Final = 0.3
 """Most RTTs on Earth are below this many seconds."""
 
-RoundTrips: TypeAlias = Mapping[tuple[str, str], float]
-Places: TypeAlias = Mapping[str, Location | None]
+type RoundTrips = Mapping[tuple[str, str], float]
+type Places = Mapping[str, Location | None]
 
 
 def implausible(rtt_ms: RoundTrips, places: Places) -> Iterator[str]:

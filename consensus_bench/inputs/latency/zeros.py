@@ -7,7 +7,7 @@ further site that is 0 from one of them.
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from consensus_bench.inputs.latency.plausibility import (
     CITY_KM,
@@ -19,7 +19,7 @@ from consensus_bench.inputs.latency.plausibility import (
     km_between,
 )
 
-_Reasons: TypeAlias = dict[tuple[str, str], str]
+type _Reasons = dict[tuple[str, str], str]
 _REMEDY: Final = "treated as missing; --table-zero keep overrides this"
 _COMPARISONS_PER_CELL: Final = 16
 """Bounds the work on single pairs. Any contradiction that this leaves is found in the pair's whole group."""

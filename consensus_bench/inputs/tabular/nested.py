@@ -4,7 +4,7 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.tabular.sheet import Row, Sheet, rows_of
@@ -17,9 +17,9 @@ _NUMBERS_AS_TEXT: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 _NOT_SPACE: Final = re.compile(r"\S")
 _METADATA_KEY: Final = re.compile(r"(?:^|_)(?:units?|description|title|note|comment|metric|type|direction)$", re.I)
 
-Tables: TypeAlias = dict[str, Iterable[Iterable[Any]]]
+type Tables = dict[str, Iterable[Iterable[Any]]]
 """Maps JSON keys to tables, each given as its rows, header first. The key is "" if the whole value is one table."""
-Shapes: TypeAlias = Callable[[Any], Tables]
+type Shapes = Callable[[Any], Tables]
 """A function that extracts the tables at the top level of a parsed JSON or YAML value."""
 
 

@@ -6,7 +6,7 @@ from the stored operations.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
@@ -189,7 +189,7 @@ SITE_METRICS: Final[Mapping[str, SiteMetric]] = {
 }
 """The metrics by column of ``summary.csv``. A name ends in its unit, ``_ms`` or ``_share``, unless it is a count."""
 
-Values: TypeAlias = dict[str, float | None]
+type Values = dict[str, float | None]
 
 
 def site_metrics(operations: Operations, window: Window, *, open_loop: bool) -> Values:

@@ -3,14 +3,14 @@
 import math
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import Final, TypeAlias
+from typing import Final
 
 import msgspec
 
 from consensus_bench.measure.metrics.latency import NS_PER_MS
 from consensus_bench.measure.operations import Operations
 
-_Events: TypeAlias = Sequence[tuple[int, int]]
+type _Events = Sequence[tuple[int, int]]
 """Suspicions or elections, each as a time and a replica."""
 _PROCESSING_SHARE: Final = 0.1
 """The share of an election timeout that a campaign may spend on disks and in queues."""

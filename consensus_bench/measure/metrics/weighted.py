@@ -7,7 +7,7 @@ fast sites, and the seeds in which chance picked a good leader or a harmless tar
 import math
 from collections.abc import Mapping, Sequence
 from statistics import fmean
-from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from consensus_bench.measure.metrics.by_kind import for_each_kind, kinds_in, prefixed, samples_by_kind, variants
 from consensus_bench.measure.metrics.latency import (
@@ -36,7 +36,7 @@ WEIGHTED: Final = {f"sites_{name}": name for name in ("mean_ms", *_PERCENTILES)}
 """The weighted columns, each with its plain name. Only rows that combine sites or seeds have the former."""
 WEIGHTED_COLUMNS: Final = WEIGHTED | dict(zip(variants(WEIGHTED), variants(WEIGHTED.values()), strict=True))
 """The same with the variants for reads and writes."""
-_Runs: TypeAlias = Sequence[Sequence[LatencySamples]]
+type _Runs = Sequence[Sequence[LatencySamples]]
 """Samples by run and then by client site."""
 _FEW: Final = 15
 """A site that never has this many samples may have none in a run by chance, rather than because it was down."""

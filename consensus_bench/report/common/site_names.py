@@ -2,14 +2,13 @@
 
 import re
 from collections.abc import Callable, Iterable
-from typing import TypeAlias
 
 from msgspec.structs import replace
 
 from consensus_bench.measure.metrics.outage_causes import SITES_OF_CAUSE
 from consensus_bench.simulation.faults.kinds import ChangeMembers, Fault, HandOver
 
-Named: TypeAlias = Callable[[str], str]
+type Named = Callable[[str], str]
 """Gives the reader's name for one site, and returns any other word unchanged."""
 
 

@@ -13,7 +13,7 @@ from consensus_bench.report.player.epaxos_messages import InstanceId, Statement,
 from consensus_bench.report.player.wording import dotted
 
 Log: TypeAlias = Mapping[Any, Entry]
-_Round: TypeAlias = tuple[int, InstanceId, Any]
+type _Round = tuple[int, InstanceId, Any]
 """A replica, an instance and a ballot."""
 _MAX_NAMED: Final = 3
 

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from consensus_bench.report.document.blocks import BEST, Table
 from consensus_bench.report.document.table import (
@@ -19,7 +19,7 @@ from consensus_bench.report.formatting import MISSING, display_name
 from consensus_bench.report.model import Measure, Row, Topic
 from consensus_bench.report.ranking import verdict
 
-Labels: TypeAlias = tuple[str, ...]
+type Labels = tuple[str, ...]
 """The values of a combination's settings, as text."""
 _INDENT: Final = "  "
 

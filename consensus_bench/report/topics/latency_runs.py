@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
 from statistics import fmean
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -21,7 +21,7 @@ from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
 from consensus_bench.report.frames import Frame, lazy_records
 from consensus_bench.report.model import ALL_SITES, Estimate
 
-PooledCells: TypeAlias = Mapping[tuple[str, str, str], Mapping[str, float]]
+type PooledCells = Mapping[tuple[str, str, str], Mapping[str, float]]
 """By protocol, site and metric, and then by column."""
 
 _POOLED: Final = "ALL"

@@ -1,7 +1,7 @@
 """The columns of ``scores`` on latency and availability, for a comparison and for each combination of a study."""
 
 import math
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from consensus_bench.folder.scores import LATENCY_SOURCES
 from consensus_bench.measure.metrics.by_kind import prefixed, split_kind, variants
@@ -11,7 +11,7 @@ from consensus_bench.report.topics.availability import longest_gap_ms, worst_sit
 from consensus_bench.report.topics.latency import MIN_SAMPLES
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 
-Scores: TypeAlias = dict[str, dict[str, float]]
+type Scores = dict[str, dict[str, float]]
 """By column and protocol."""
 
 _SAMPLES: Final = ("count", *variants(["count"]), "staleness_count")

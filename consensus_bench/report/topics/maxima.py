@@ -3,7 +3,7 @@
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from statistics import fmean, mode
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -14,7 +14,7 @@ from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.model import Estimate
 from consensus_bench.report.noisy_tails import is_wide
 
-_Search: TypeAlias = Mapping[str, Any]
+type _Search = Mapping[str, Any]
 """One protocol's search with one seed and one variant of its options, without its empty cells."""
 
 NEVER_SATURATED: Final = "no load led to saturation"

@@ -3,7 +3,7 @@
 import math
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations, islice
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -31,7 +31,7 @@ from consensus_bench.report.topics.throughput_notes import (
 )
 from consensus_bench.simulation.profiles import profile_names
 
-_Rivals: TypeAlias = Mapping[str, Collection[str] | None]
+type _Rivals = Mapping[str, Collection[str] | None]
 """The protocols that a doubt concerns, each with the ``rivals`` of its ``Doubt``."""
 
 

@@ -2,7 +2,7 @@
 
 import math
 from collections.abc import Callable, Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -14,7 +14,7 @@ from consensus_bench.report.model import Estimate, Facts, Measure, Row
 from consensus_bench.report.ranking import gap, verdict
 from consensus_bench.report.topics.maxima import CPU_MISMATCH, Maximum
 
-_Maxima: TypeAlias = Mapping[str, Maximum]
+type _Maxima = Mapping[str, Maximum]
 _KB: Final = 1024
 _COSTS: Final = {
     "messages_per_op": ("messages per {operation} there", "", 1),

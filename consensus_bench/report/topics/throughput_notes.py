@@ -1,7 +1,7 @@
 """The fixed sentences beside maximum throughputs. Each has a test, and none states a verdict."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from consensus_bench.contract.text import joined
 from consensus_bench.folder.contention import hot_write_share, quorum_round_ms
@@ -18,7 +18,7 @@ from consensus_bench.report.topics.maxima import Maximum
 from consensus_bench.report.topics.real_code import is_best_case_of_epaxos, order_caveats
 from consensus_bench.report.topics.throughput_limits import notable_ranges
 
-_Maxima: TypeAlias = Mapping[str, Maximum]
+type _Maxima = Mapping[str, Maximum]
 SECOND_ESTIMATE: Final = Note("The highest maximum is rough: its two estimates differ.", "Plan with the lower one.")
 FOLLOWERS_BATCH: Final = "A leader gets a message for each write, unless its followers batch too."
 
