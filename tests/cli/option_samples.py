@@ -81,7 +81,7 @@ SHARED: dict[str, list[Sample]] = {
     "--learners": [
         None,
         "none",
-    ],  # a learner needs a fourth replica; tests/experiments/config/test_site_roles.py has one
+    ],  # a learner needs a fourth replica; tests/scenario/test_site_roles.py has one
     "--preferred-leaders": [None, "Oregon,Dublin"],
     "--leader": [None, "Dublin"],
     "--route": [None, "leader", "direct"],

@@ -19,7 +19,7 @@ from consensus_bench.protocols.raft import Raft
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
-EXAMPLES = Path(__file__).parents[3] / "docs/examples"
+EXAMPLES = Path(__file__).parents[2] / "docs/examples"
 SAVEFIG = Figure.savefig
 CLUSTER = {"topology": "rtt.csv", "sites": "a,b,c", "jobs": 1}
 LED = CLUSTER | {"protocols": ["raft"], "client_sites": "a", "leader": "a", "profile": "zero", "jitter": "none"}

@@ -87,6 +87,6 @@ def test_acknowledged_operations_survive_a_crash_after_any_fsync(
 @pytest.mark.parametrize("mutant", ["TermNotDurable", "AcknowledgesBeforeFsync"])
 @pytest.mark.slow
 def test_replying_before_fsync_is_detected(mutant: str) -> None:
-    spec = f"{Path(__file__).parents[2] / 'mutants' / 'raft_mutants.py'}:{mutant}"
+    spec = f"{Path(__file__).parents[1] / 'mutants' / 'raft_mutants.py'}:{mutant}"
     worlds = (world_of(spec, [f"crash:all@{at_ns} ns+30 ms"]) for at_ns in fsync_end_times(spec, None))
     assert any(check.verdict == "violated" for world in worlds for check in run_and_check(world).checks)

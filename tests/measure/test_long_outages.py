@@ -59,6 +59,6 @@ def test_the_history_of_a_long_outage_is_linearizable(name: str, protocol: str) 
 
 
 def test_a_retry_that_executes_twice_is_detected() -> None:
-    spec = f"{Path(__file__).parents[2] / 'mutants' / 'raft_mutants.py'}:ExecutesRetries"
+    spec = f"{Path(__file__).parents[1] / 'mutants' / 'raft_mutants.py'}:ExecutesRetries"
     verdicts, _ = outage(spec, OUTAGES["a majority is down"])
     assert "violated" in verdicts.values()

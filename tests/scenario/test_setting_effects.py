@@ -483,20 +483,20 @@ NO_NUMBER = {
     "profile.source": "is a label",
 }
 TESTED_IN = {
-    "topology/test_tables.py": "table_column table_source table_destination table_decimal",
-    "topology/test_inference.py": "table_delimiter",
-    "topology/test_imperfect_tables.py": "table_zero",
-    "topology/test_categories.py": "table_where",
-    "tabular/test_sheets.py": "table_sheet",
+    "inputs/latency/test_tables.py": "table_column table_source table_destination table_decimal",
+    "inputs/latency/test_inference.py": "table_delimiter",
+    "inputs/latency/test_imperfect_tables.py": "table_zero",
+    "inputs/latency/test_categories.py": "table_where",
+    "inputs/tabular/test_sheets.py": "table_sheet",
     "experiments/comparison/test_min_distance.py": "min_distance_km",
     "experiments/test_quiet_sites.py": "least_samples",
     "experiments/comparison/test_comparison.py": "precision",
     "experiments/comparison/test_more_seeds.py": "most_seeds",
     "experiments/throughput/test_capacity.py": "slo",
-    "experiments/runs/test_limit_verdicts.py": "limits",
-    "experiments/runs/test_user_processes.py": "processes",
+    "measure/test_limit_verdicts.py": "limits",
+    "lab/test_user_processes.py": "processes",
     "experiments/study/test_study_tables.py": "kind",
-    "experiments/placement/test_plan_numbers.py": "plan:profile plan:rate plan:size plan:prices plan:client_timeout_ms",
+    "planner/test_plan_numbers.py": "plan:profile plan:rate plan:size plan:prices plan:client_timeout_ms",
     "inputs/workloads/test_trace_layouts.py": "workload.layout",
     "simulation/faults/test_packet_loss.py": "lossy-link",
     "simulation/faults/test_link_faults.py": "swizzle",
@@ -545,6 +545,6 @@ def test_every_setting_has_a_row_or_a_reason():
 
 @pytest.mark.parametrize(("file", "names"), TESTED_IN.items())
 def test_a_file_that_stands_for_a_row_names_the_setting(file, names):
-    text = (Path(__file__).parents[2] / file).read_text(encoding="utf-8")
+    text = (Path(__file__).parents[1] / file).read_text(encoding="utf-8")
     for name in names.split():
         assert name.rpartition(":")[2].removeprefix("table_").removeprefix("workload.") in text

@@ -10,7 +10,7 @@ from click.testing import CliRunner, Result
 
 from consensus_bench.inputs.latency.loading import load_topology
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 METADATA_FLAGS = ["--source", "a monitor", "--date", "2025-07-17", "--licence", "MIT"]
 
 

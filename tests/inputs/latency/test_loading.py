@@ -11,7 +11,7 @@ from text_checks import in_order
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.latency.loading import load_topology, topology_names
 
-SHIPPED = Path(__file__).parents[2] / "topologies"
+SHIPPED = Path(__file__).parents[3] / "topologies"
 
 
 def write(folder: Path, text: str, name: str = "mine.csv") -> str:

@@ -43,7 +43,7 @@ FOLDERS = [
     for ending in ENDINGS
     if kind in WITH_STORE or ending == "finished"
 ]
-EXPERIMENT = Path(__file__).parents[3] / "docs/examples/experiment.toml"
+EXPERIMENT = Path(__file__).parents[2] / "docs/examples/experiment.toml"
 
 
 @cache
