@@ -85,7 +85,9 @@ class Check:
 
         copy = shutil.copytree(self._folder, Path(f"{self._folder}-again"))
         unescaped = re.sub(r"\\(\W)", r"\1", line[1])
-        arguments = [*shlex.split(unescaped), "--jobs", "1", "--json", "--no-report", "--out", str(copy)]
+        # A page names a file outside the working directory without its folder.
+        words = [str(self._folder / word) if word == "scenario.toml" else word for word in shlex.split(unescaped)]
+        arguments = [*words, "--jobs", "1", "--json", "--no-report", "--out", str(copy)]
         accepted = (status, 0)  # the command repeats the runs, not the check of a --limit
         again = self._step("repeat", partial(forked.command, arguments), accepted)
         if again.status not in accepted:
