@@ -111,6 +111,10 @@ def test_seeds_confirm_a_lead_although_the_ranges_overlap():
         (of_seeds(1), of_seeds(9), "uncertain"),
         (of_seeds(1, 2).doubted("why"), of_seeds(1.50, 2.54), "not ranked"),
         (of_seeds(1, 2), of_seeds(1.50, 2.54).doubted("why"), "not ranked"),
+        # A value that may be too good can lose by its seeds, but not win.
+        (of_seeds(1, 2), of_seeds(1.50, 2.54).doubted("why", high=math.inf), "win"),
+        (of_seeds(1, 2).doubted("why", high=math.inf), of_seeds(1.50, 2.54), "not ranked"),
+        (of_seeds(1, 2), of_seeds(1.50, 2.54).doubted("why").doubted("and", high=math.inf), "not ranked"),
         # One seed differs by over 10 %. The whole interval must lie within 5.1, a tenth of the larger mean.
         (of_seeds(1.0, 100), of_seeds(1.2, 100.4), "tie"),  # 0.3 +- 1.3
         (of_seeds(1.0, 100), of_seeds(1.2, 100.95), "uncertain"),  # 0.58 +- 4.76

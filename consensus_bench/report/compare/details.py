@@ -54,7 +54,10 @@ def _has_outage(availability: Row) -> bool:
 
 def _unranked(row: Row) -> Row:
     """Without a ranking, the doubts about one need no mention."""
-    cells = {name: tuple(replace(each, doubt="", rival_doubts=()) for each in own) for name, own in row.cells.items()}
+    cells = {
+        name: tuple(replace(each, doubt="", may_be_lower=False, rival_doubts=()) for each in own)
+        for name, own in row.cells.items()
+    }
     return replace(row, measures=tuple(replace(each, better="") for each in row.measures), cells=cells)
 
 

@@ -23,7 +23,7 @@ OWN_OVERLOAD: Final = Doubt("the closed loop causes an overload", low=0.0)
 PARTLY_GROWING: Final = Doubt("some latencies grow with the run", high=math.inf)
 OTHER_USERS: Final = Doubt("the fault left other users than under a rival", 0.0, math.inf)
 FEW_ELECTIONS: Final = Doubt("a few random elections decide the result")
-"""Like any doubt, it bars the test by seed. The elections of a few seeds can all favour one protocol."""
+"""It bars the test by seed. The elections of a few seeds can all favour one protocol."""
 _TIMED_OUT: Final = "waits for the client timeout can hide the protocol's own speed"
 
 
