@@ -2,7 +2,7 @@
 
 import math
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import compress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
@@ -107,7 +107,7 @@ def schema_of(plan: RunPlan) -> Any:
     return pa.schema([(name, types[kind]) for name, kind in kinds.items()])
 
 
-def arrow_table(rows: list[tuple[Any, ...]], schema: Any) -> Any:
+def arrow_table(rows: Sequence[tuple[Any, ...]], schema: Any) -> Any:
     import pyarrow as pa
 
     columns = [pa.array(cells, field.type) for cells, field in zip(zip(*rows, strict=True), schema, strict=True)]

@@ -155,11 +155,11 @@ def _imports_in(code: CodeType) -> Iterator[tuple[str, tuple[str, ...]]]:
 def _field_read(name: str, value: Any, steps: Sequence[dis.Instruction]) -> tuple[str, object]:
     """Follow the attributes and constant keys that ``steps`` begin by reading from ``value``."""
     match [(each.opname, each.argval, each.argrepr) for each in steps[:2]]:
-        case [("LOAD_CONST", key, _), ("BINARY_SUBSCR", _, _) | (_, _, "[]")] if _has_key(value, key):
+        case [("LOAD_CONST", key, _), ("BINARY_OP", _, "[]")] if _has_key(value, key):
             return _field_read(f"{name}.{key!r}", value[key], steps[2:])
-        case [("LOAD_ATTR" | "LOAD_METHOD", "get", _), ("LOAD_CONST", key, _)] if _is_looked_up(value, steps[2:]):
+        case [("LOAD_ATTR", "get", _), ("LOAD_CONST", key, _)] if _is_looked_up(value, steps[2:]):
             return f"{name}.get({key!r})", [value[key]] if key in value else []
-        case [("LOAD_ATTR" | "LOAD_METHOD", attribute, _), _] if _is_field(value, attribute):
+        case [("LOAD_ATTR", attribute, _), _] if _is_field(value, attribute):
             return _field_read(f"{name}.{attribute}", getattr(value, attribute), steps[1:])
     return name, value
 
@@ -171,7 +171,7 @@ def _has_key(value: object, key: object) -> bool:
 def _is_looked_up(value: object, steps: Sequence[dis.Instruction]) -> bool:
     """Whether ``steps`` finish a call of a dict's ``get``, with at most a constant as its default."""
     others = (each.opname for each in steps if each.opname not in ("LOAD_CONST", "LOAD_SMALL_INT"))
-    return type(value) is dict and next(others, "") in ("PRECALL", "CALL")
+    return type(value) is dict and next(others, "") == "CALL"
 
 
 def _is_field(value: object, attribute: str) -> bool:
@@ -224,7 +224,7 @@ def _steps(code: CodeType, scope: dict[str, Any]) -> list[tuple[str, Any]]:
     offsets = [each.offset for each in instructions]
     steps: list[tuple[str, Any]] = [("variables", code.co_varnames)]
     for each in instructions:
-        operation = each.opname.replace("LOAD_METHOD", "LOAD_ATTR").replace("_BORROW", "")
+        operation = each.opname.replace("_BORROW", "")
         argument = each.argval
         if operation in ("LOAD_GLOBAL", "LOAD_NAME") and argument != "__name__":
             argument = scope if argument in ("globals", "eval") else scope.get(argument, argument)

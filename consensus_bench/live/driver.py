@@ -11,6 +11,7 @@ import asyncio
 from bisect import insort
 from collections import deque
 from collections.abc import Callable, Sequence
+from itertools import batched
 from operator import itemgetter
 from random import Random
 from typing import Any, BinaryIO, Final
@@ -257,7 +258,7 @@ class Driver:
 
     def _write_journal(self, now: int, entries: list[Effect]) -> None:
         """Append ``entries`` to the journal. No fsync is needed, because the page cache survives SIGKILL."""
-        for start in range(0, len(entries), _JOURNAL_BATCH):
-            payload = self._journal_codec.encode((now, *entries[start : start + _JOURNAL_BATCH]))
+        for batch in batched(entries, _JOURNAL_BATCH, strict=False):
+            payload = self._journal_codec.encode((now, *batch))
             self._journal.write(self._journal_frames.encode(payload))
             self._journal.flush()

@@ -4,11 +4,11 @@ import gc
 import re
 import sys
 import traceback
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from copy import deepcopy
 from functools import partial
-from itertools import islice
+from itertools import batched
 from pathlib import PurePath
 from typing import TYPE_CHECKING, Final
 
@@ -240,21 +240,17 @@ def check_requested(chosen: Iterable[Command], operations: Operations) -> Check:
     counts = np.bincount(operations.client)  # sequence numbers start at 1 and have no gaps
     requested = np.stack([ordered.kind, ordered.key, ordered.value], axis=1)
 
-    remaining = iter(chosen)
     compared = 0
-    while True:
-        commands = list(islice(remaining, CHUNK))
-        if not commands:
-            return Check(NON_TRIVIALITY, "holds", compared, "every chosen command was submitted by a client")
+    for commands in batched(chosen, CHUNK, strict=False):
         compared += len(commands)
-
         invalid = _unrequested(commands, requested, counts)
         if invalid is not None:
             detail = explain("{} is chosen, but no client submitted it", invalid)
             return Check(NON_TRIVIALITY, "violated", compared, detail)
+    return Check(NON_TRIVIALITY, "holds", compared, "every chosen command was submitted by a client")
 
 
-def _unrequested(commands: list[Command], requested: Integers, counts: Integers) -> Command | None:
+def _unrequested(commands: Sequence[Command], requested: Integers, counts: Integers) -> Command | None:
     """Return one of ``commands`` that no client submitted, if there is one.
 
     ``requested`` holds the kind, key and value of each request, ordered by client and sequence number. ``counts`` holds

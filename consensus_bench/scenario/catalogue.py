@@ -4,6 +4,7 @@ import ast
 import inspect
 import sys
 import textwrap
+from itertools import pairwise
 from typing import Any
 
 import msgspec
@@ -99,7 +100,7 @@ def _attribute_docstrings(kind: type) -> dict[str, str]:
         return {}
     assert isinstance(body, ast.ClassDef)
     texts = {}
-    for field, below in zip(body.body, body.body[1:], strict=False):
+    for field, below in pairwise(body.body):
         if (
             isinstance(field, ast.AnnAssign)
             and isinstance(field.target, ast.Name)

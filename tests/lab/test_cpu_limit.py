@@ -1,14 +1,12 @@
 """The default number of jobs respects a container's quota."""
 
 import os
-import sys
 
 import pytest
 
 from consensus_bench.lab import cpu_limit
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="cgroups")
 @pytest.mark.parametrize(
     ("files", "cores"),
     [
@@ -26,5 +24,5 @@ def test_cores_are_the_lower_of_affinity_and_quota(files, cores, tmp_path, monke
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     monkeypatch.setattr(cpu_limit, "_CGROUP", tmp_path)
-    monkeypatch.setattr(os, "sched_getaffinity", lambda _process: set(range(8)))
+    monkeypatch.setattr(os, "process_cpu_count", lambda: 8)
     assert cpu_limit.cores() == cores

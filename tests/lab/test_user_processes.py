@@ -1,5 +1,6 @@
 """User processes in experiments: conversion of functions, caching, output, and the shipped examples."""
 
+import inspect
 import subprocess
 import sys
 from contextlib import closing
@@ -232,3 +233,15 @@ def test_replication_lag_observes_a_crash_without_changing_the_run(protocol):
     lag = {time_ns / 1e9: value for time_ns, _, site, value in numbers.metrics if site == SITES[2]}
     assert lag[2.9] > 50 > 15 > max(lag[0.9], lag[4.9])
     assert table == run(workload={"clients": 2, "conflict": 0}, **settings)[1]
+
+
+def test_a_saved_function_has_a_signature_without_the_names_in_its_annotations():
+    def helper(path: Path):
+        return path
+
+    def probe(_sim):
+        yield list(inspect.signature(helper).parameters)
+
+    spec = process_spec(probe)
+    assert "def _helper" in Path(spec.rpartition(":")[0]).read_text()
+    assert list(find_process(spec)(None)) == [["path"]]
