@@ -19,11 +19,11 @@ from consensus_bench.measure.metrics.by_kind import operations_needed
 from consensus_bench.migrations.nested import setting_tables
 from consensus_bench.migrations.studies import PILOT_RATE, RUN_NAMES, RunNames, pilot_lengths
 from consensus_bench.scenario.election_grid import elections_at
-from consensus_bench.scenario.entries import ProtocolEntry
 from consensus_bench.scenario.failover import Failover, reroute_pairs
 from consensus_bench.scenario.foreign_code import foreign_code
 from consensus_bench.scenario.given import in_current_format
 from consensus_bench.scenario.input_names import with_input_labels
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.resolve import Setup, topology_of
 from consensus_bench.scenario.run_list import main_settings, plan_run, run_settings, with_leader
 from consensus_bench.scenario.scenario import Scenario

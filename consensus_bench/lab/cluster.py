@@ -21,8 +21,8 @@ import msgspec
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.user_code import Snapshot, pinned, pinned_snapshots
 from consensus_bench.files.output import write_atomically
-from consensus_bench.lab.lab import Store
 from consensus_bench.lab.provenance import package_hash, versions
+from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Call
 
 CONNECT_TIMEOUT_S: Final = 10

@@ -48,10 +48,11 @@ from consensus_bench.lab.claim import (
     write_claim,
 )
 from consensus_bench.lab.cluster import ClusterFailed
-from consensus_bench.lab.lab import Lab, Notify, Progress, Simulator, Store, silent
+from consensus_bench.lab.lab import Lab, Notify, Progress, silent
 from consensus_bench.lab.lock import is_unlocked, locked
 from consensus_bench.lab.manifest import RunOutcome
 from consensus_bench.lab.provenance import code_state, specs_of, versions
+from consensus_bench.lab.store import Simulator, Store
 from consensus_bench.lab.workers import Processes, Workers
 from consensus_bench.measure.limits import Limit, LimitCaveats
 from consensus_bench.measure.simulate import simulate

@@ -15,7 +15,7 @@ from consensus_bench.measure.execution import measure
 from consensus_bench.measure.metrics.intervals import MIN_RUNS
 from consensus_bench.measure.rates import leader_capacity
 from consensus_bench.measure.run import Run
-from consensus_bench.scenario.entries import ProtocolEntry
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import plan_run
 from consensus_bench.scenario.scenario import Scenario

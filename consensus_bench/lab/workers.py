@@ -6,14 +6,12 @@ from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from consensus_bench.lab.cpu_limit import pool_size
 from consensus_bench.lab.pool import open_pool
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.run import Stopped
-
-if TYPE_CHECKING:
-    from consensus_bench.lab.lab import Store
 
 
 @dataclass(eq=False, slots=True)

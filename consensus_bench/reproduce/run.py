@@ -23,10 +23,11 @@ from consensus_bench.folder.manifest_file import write_manifest
 from consensus_bench.folder.tables import Results
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.lab.hashed_code import REPRODUCE, hash_running
-from consensus_bench.lab.lab import Lab, Progress, Store, silent
+from consensus_bench.lab.lab import Lab, Progress, silent
 from consensus_bench.lab.output_folder import OutputFolder, RunFolder, conduct
 from consensus_bench.lab.pool import cancelled
 from consensus_bench.lab.provenance import code_hash, code_state_of, sources_hash
+from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Processes
 from consensus_bench.reproduce.cases import Task, prepare_case, write_scenarios
 from consensus_bench.reproduce.experiment import Experiment, find_experiment, read_experiment, shipped

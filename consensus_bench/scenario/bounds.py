@@ -9,7 +9,7 @@ import msgspec
 from consensus_bench.contract import Cluster, ns
 from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.scenario.client_forms import cluster_at, latencies_ms, owns_formula
-from consensus_bench.scenario.entries import ProtocolEntry
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.simulation.groups.layout import Layout
 from consensus_bench.simulation.network import Geography

@@ -14,7 +14,8 @@ from consensus_bench.contract.text import joined
 from consensus_bench.inputs.notices import print_note
 from consensus_bench.measure.metrics.latency import NS_PER_S
 from consensus_bench.measure.rates import leader_capacity
-from consensus_bench.scenario.given import Given, merged
+from consensus_bench.scenario.fields import Given
+from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.resolve import Outline, Setup, outline_of, prepare
 from consensus_bench.scenario.run_lengths import chosen_lengths, operations_for_limits, samples_for_quiet_sites
 from consensus_bench.scenario.scenario import Scenario

@@ -19,7 +19,7 @@ from consensus_bench.scenario.elections import (
     check_range,
     one_way_bounds,
 )
-from consensus_bench.scenario.given import Given
+from consensus_bench.scenario.fields import Given
 from consensus_bench.scenario.memory_limit import check_cluster
 from consensus_bench.scenario.scenario_file import file_text
 from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY

@@ -10,9 +10,8 @@ from msgspec.structs import replace
 from consensus_bench.contract import ConfigError
 from consensus_bench.scenario import shared_settings as shared
 from consensus_bench.scenario.conditions import ZONES, has_zones
-from consensus_bench.scenario.fields import Completed, Setting
+from consensus_bench.scenario.fields import Completed, Given, Setting
 from consensus_bench.scenario.flag_values import names, range_ms, settings_of
-from consensus_bench.scenario.given import Given
 from consensus_bench.scenario.option_defaults import of_classes, recorded_options
 from consensus_bench.topology.table_format import TableFormat
 

@@ -8,7 +8,7 @@ from typing import Any, Literal, get_args, get_origin
 
 import msgspec
 
-from consensus_bench.contract import ConfigError, Options, Replica, did_you_mean
+from consensus_bench.contract import ConfigError, Replica, did_you_mean
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import (
     GROUPED,
@@ -27,10 +27,9 @@ from consensus_bench.scenario.fields import as_text
 from consensus_bench.scenario.measured_disks import PERCENTILES_KEY
 from consensus_bench.scenario.option_defaults import ancestors, default_values
 from consensus_bench.scenario.profile_tables import NUMBER_KEYS
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.roles import (
     role_options,
-    roles_in,
-    with_non_members,
 )
 from consensus_bench.scenario.scenario import Scenario, type_hints
 from consensus_bench.scenario.shared_settings import DEFAULT_PROTOCOLS
@@ -54,35 +53,6 @@ PREREQUISITES: dict[str, tuple[str, object]] = {
     "transfer_on_step_down": ("check_quorum", True),
 }
 """Options that take effect only if another option has the given value."""
-
-
-class ProtocolEntry(msgspec.Struct, frozen=True):
-    """A protocol in a comparison: its ``label`` in the output, its ``spec`` and the options that the user set.
-
-    A spec is a registered name such as "raft", or ``FILE.py:CLASS``.
-    """
-
-    label: str
-    spec: str
-    options: dict[str, Any]
-
-    @property
-    def protocol(self) -> type[Replica]:
-        """The protocol's class."""
-        return find_protocol(self.spec)
-
-    def all_options(self, size: int) -> Options:
-        """The options for a cluster of ``size`` replicas, with defaults filled in."""
-        return make_options(self.protocol, self.options, size)
-
-    def tolerates(self, size: int) -> int:
-        """How many of ``size`` replicas may crash."""
-        return self.protocol.tolerates(size, self.all_options(size))
-
-    def initial_roles(self, size: int) -> Roles:
-        """The roles that this protocol gives to the replicas at the start, by replica number."""
-        options = self.all_options(size)
-        return with_non_members(roles_in(self.protocol, options), options, size)
 
 
 def resolve_entries(scenario: Scenario, topology: Topology, sites: Sequence[str], named: Roles) -> list[ProtocolEntry]:

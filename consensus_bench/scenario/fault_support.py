@@ -1,17 +1,14 @@
 """Refuses, or warns of, the faults that a protocol does not support."""
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.inputs.notices import Doubt
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.kinds import KINDS, Crash, DiskFault, Fault
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
-
-if TYPE_CHECKING:
-    from consensus_bench.scenario.entries import ProtocolEntry
 
 
 def check_host_faults(scenario: Scenario, label: str, protocol: type[Replica]) -> None:

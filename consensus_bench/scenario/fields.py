@@ -9,7 +9,6 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from operator import attrgetter
 from typing import (
-    TYPE_CHECKING,
     Any,
     ClassVar,
     Final,
@@ -29,9 +28,6 @@ from consensus_bench.files.shell import quoted
 from consensus_bench.migrations.nested import dotted
 from consensus_bench.migrations.removed import removal
 from consensus_bench.scenario.input_names import with_forward_slashes
-
-if TYPE_CHECKING:
-    from consensus_bench.scenario.given import Given
 
 _SHORT_FORMS: Final = {"workload": "preset", "profile": "base"}
 """Tables that may be given as a string: ``workload = "zipf"`` means ``workload = {preset = "zipf"}``."""
@@ -170,6 +166,22 @@ class Flags(dict[str, Any]):
     """Settings from the command line. Error messages spell their names as flags."""
 
 
+class Given(msgspec.Struct, frozen=True):
+    """The settings from which a command completes a scenario, in their stored form."""
+
+    values: dict[str, Any]
+    """Only what the user stated."""
+    resolved: dict[str, Any] = {}
+    """What an earlier run made of ``values``, if they come from its saved scenario and nothing overrides them."""
+    for_limits: dict[str, Any] = {}
+    """What the limits among ``values`` have raised. Limits are not saved, so these values are saved in their place."""
+
+    @property
+    def settings(self) -> dict[str, Any]:
+        """The values that leave a command no choice."""
+        return self.resolved or self.values
+
+
 class Config(msgspec.Struct, frozen=True, kw_only=True):
     """The settings of a command. A subclass that only changes a field's default keeps the field's ``Setting``."""
 
@@ -242,7 +254,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
             raise kind(f"{where}: {text}" if where else text) from error
 
     @classmethod
-    def from_given(cls, given: "Given", where: str = "") -> Self:  # noqa: UP037
+    def from_given(cls, given: Given, where: str = "") -> Self:
         """Like ``of``, but keep what was ``given`` in the field of that name. A ``Scenario`` is ``completed``."""
         return replace(cls.of(given.settings, where), given=given)
 

@@ -3,34 +3,16 @@
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final
 
-import msgspec
-
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.registry import GROUPED
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS, is_workload_file, without_preset_values
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION, migrate_scenario, split_saved
-from consensus_bench.scenario.fields import set_entry, table_at
+from consensus_bench.scenario.fields import Given, set_entry, table_at
 from consensus_bench.scenario.flag_values import option_tables
 from consensus_bench.scenario.profile_tables import inlined, overridden
 from consensus_bench.scenario.shared_settings import DEFAULT_PROTOCOLS
 
 _NESTED: Final = ("workload", "options", "nemesis", "table", "vary")
-
-
-class Given(msgspec.Struct, frozen=True):
-    """The settings from which a command completes a scenario, in their stored form."""
-
-    values: dict[str, Any]
-    """Only what the user stated."""
-    resolved: dict[str, Any] = {}
-    """What an earlier run made of ``values``, if they come from its saved scenario and nothing overrides them."""
-    for_limits: dict[str, Any] = {}
-    """What the limits among ``values`` have raised. Limits are not saved, so these values are saved in their place."""
-
-    @property
-    def settings(self) -> dict[str, Any]:
-        """The values that leave a command no choice."""
-        return self.resolved or self.values
 
 
 # The stored form.

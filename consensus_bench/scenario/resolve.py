@@ -28,18 +28,14 @@ from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.scenario import site_timeouts
 from consensus_bench.scenario.client_forms import own_leader
 from consensus_bench.scenario.contradictions import warn_of_contradictions
-from consensus_bench.scenario.entries import (
-    ProtocolEntry,
-    idle_options,
-    ineffective_options,
-    resolve_entries,
-)
+from consensus_bench.scenario.entries import idle_options, ineffective_options, resolve_entries
 from consensus_bench.scenario.fault_support import (
     check_admin_commands,
     unsupported_faults,
 )
 from consensus_bench.scenario.memory_limit import check_size
 from consensus_bench.scenario.profile_tables import at_replicas
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.roles import (
     check_transfers,
     combined,

@@ -9,7 +9,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.measure.rates import expected_rate
 from consensus_bench.measure.run import Purpose, Run
 from consensus_bench.scenario.client_forms import own_leader
-from consensus_bench.scenario.entries import ProtocolEntry
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.resolve import Setup, best_replica
 from consensus_bench.scenario.roles import combined
 from consensus_bench.scenario.run_lengths import SAMPLES

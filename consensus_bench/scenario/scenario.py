@@ -24,8 +24,8 @@ from consensus_bench.inputs.workloads.sources import (
 )
 from consensus_bench.scenario import conditions, flag_values
 from consensus_bench.scenario import shared_settings as shared
-from consensus_bench.scenario.fields import Completed, Setting, as_text, table_at
-from consensus_bench.scenario.given import Given, expand_shorthands, in_current_format, require_tables
+from consensus_bench.scenario.fields import Completed, Given, Setting, as_text, table_at
+from consensus_bench.scenario.given import expand_shorthands, in_current_format, require_tables
 from consensus_bench.scenario.option_defaults import recorded_options
 from consensus_bench.scenario.profile_tables import parse_profile, resolved
 from consensus_bench.scenario.shared_settings import DEFAULT_TOPOLOGY

@@ -21,8 +21,8 @@ from consensus_bench.inputs.notices import print_note
 from consensus_bench.inputs.workloads.sources import is_complete, is_workload_file
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION, migrate_scenario, split_saved
 from consensus_bench.scenario import profile_tables
-from consensus_bench.scenario.fields import Config, table_at
-from consensus_bench.scenario.given import Given, check_version, require_tables
+from consensus_bench.scenario.fields import Config, Given, table_at
+from consensus_bench.scenario.given import check_version, require_tables
 from consensus_bench.scenario.input_names import with_stored_names
 from consensus_bench.scenario.option_defaults import defaults_to_record
 from consensus_bench.scenario.saved_inputs import with_recorded_matrix, with_saved_inputs

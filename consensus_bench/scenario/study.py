@@ -10,9 +10,9 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.scenario import shared_settings as shared
 from consensus_bench.scenario.elections import Elections
 from consensus_bench.scenario.failover import Failover
-from consensus_bench.scenario.fields import Config, Setting
+from consensus_bench.scenario.fields import Config, Given, Setting
 from consensus_bench.scenario.flag_values import split_assignment
-from consensus_bench.scenario.given import Given, expand_shorthands
+from consensus_bench.scenario.given import expand_shorthands
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.scenario.throughput import Throughput
 

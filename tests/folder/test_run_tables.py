@@ -15,8 +15,9 @@ from consensus_bench.experiments.comparison.run import compare
 from consensus_bench.experiments.variants import with_sweeps
 from consensus_bench.folder import latency_tables as tables
 from consensus_bench.folder.tables import write_tables
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.manifest import manifest_of
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.execution import NO_ERROR, measure
 from consensus_bench.measure.limits import Limit, Measurements, verdicts
 from consensus_bench.measure.metrics.backlog import Backlog

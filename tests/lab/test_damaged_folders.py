@@ -16,7 +16,7 @@ from released import invoke
 from consensus_bench.checking.soak import campaign
 from consensus_bench.contract import ConfigError
 from consensus_bench.folder.manifest_file import read_manifest
-from consensus_bench.lab import lab
+from consensus_bench.lab import store
 
 pytestmark = pytest.mark.usefixtures("unedited_checkout")
 
@@ -94,7 +94,7 @@ def run(kind):
 
 
 def run_until_second_is_stored(kind, ending):
-    write = lab.write_atomically
+    write = store.write_atomically
     stored = []
 
     def stop_at_second(file, data):
@@ -104,7 +104,7 @@ def run_until_second_is_stored(kind, ending):
         stored.append(file)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(lab, "write_atomically", stop_at_second)
+        patch.setattr(store, "write_atomically", stop_at_second)
         run(kind)
     assert stored and not (read_manifest(Path("out")) or {}).get("complete")
 

@@ -7,7 +7,8 @@ from four_sites import setup_with
 from msgspec.structs import replace
 from squares import Square, square
 
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Processes
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.run_list import plan

@@ -11,7 +11,7 @@ from four_sites import data_with
 from consensus_bench.api.running import run_experiment
 from consensus_bench.contract import ConfigError
 from consensus_bench.folder.manifest_file import write_manifest
-from consensus_bench.lab import lab
+from consensus_bench.lab import store
 from consensus_bench.lab.output_folder import Interrupted
 from consensus_bench.scenario.study import StudyOptions
 
@@ -35,7 +35,7 @@ ENDINGS = {
 def saved(monkeypatch):
     """Lists the files that stores write. An exception in it is raised in place of the third."""
     files = []
-    write = lab.write_atomically
+    write = store.write_atomically
 
     def record(file, data):
         if len(files) == 3 and isinstance(files[0], BaseException):
@@ -43,7 +43,7 @@ def saved(monkeypatch):
         write(file, data)
         files.append(file)
 
-    monkeypatch.setattr(lab, "write_atomically", record)
+    monkeypatch.setattr(store, "write_atomically", record)
     return files
 
 

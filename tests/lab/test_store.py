@@ -7,8 +7,8 @@ import pytest
 from four_sites import setup_with
 from msgspec.structs import replace
 
-from consensus_bench.lab.lab import Store
 from consensus_bench.lab.pool import cancelled
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.simulate import simulate
 from consensus_bench.scenario.run_list import plan
 

@@ -9,7 +9,8 @@ from four_sites import data_with, setup_with
 from consensus_bench.api.running import run_experiment
 from consensus_bench.experiments.elections import run as elections
 from consensus_bench.lab import time_estimate
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.run_list import plan
 

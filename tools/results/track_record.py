@@ -33,9 +33,10 @@ from consensus_bench.contract.registry import make_options
 from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_csv
 from consensus_bench.lab.hashed_code import CHECKERS, hash_modules
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.output_folder import OutputFolder
 from consensus_bench.lab.provenance import code_hash
+from consensus_bench.lab.store import Store
 from consensus_bench.lab.workers import Processes
 from consensus_bench.scenario.resolve import prepare
 from tools.results.mutants import MUTANTS, bug_description, mutants_of, print_progress, selection, spec_of

@@ -16,7 +16,7 @@ from consensus_bench.contract.replica import NS_PER_MS
 from consensus_bench.scenario.bounds import smallest_quorum
 from consensus_bench.scenario.client_forms import cluster_at, latencies_ms
 from consensus_bench.scenario.conditions import may_move_replicas
-from consensus_bench.scenario.entries import ProtocolEntry
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.resolve import Setup, topology_of
 from consensus_bench.topology import Topology
 from consensus_bench.topology.closed_forms import Delays, best_leader, entry_replica

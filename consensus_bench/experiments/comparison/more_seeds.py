@@ -18,7 +18,7 @@ from consensus_bench.measure.metrics.election_spread import (
 from consensus_bench.measure.metrics.intervals import MIN_RUNS, difference, runs_for
 from consensus_bench.measure.operations import window_of
 from consensus_bench.measure.outcome import Finished
-from consensus_bench.scenario.entries import ProtocolEntry
+from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.scenario import Scenario
 

@@ -48,12 +48,13 @@ from consensus_bench.folder.tables import write_tables
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.claim import FOLDER, different
 from consensus_bench.lab.in_memory import held_in
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.lock import is_unlocked, locked
 from consensus_bench.lab.manifest import RunOutcome
 from consensus_bench.lab.output_folder import named_folders, new_folder
 from consensus_bench.lab.patches import patches_of
 from consensus_bench.lab.provenance import versions
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.execution import NO_ERROR
 from consensus_bench.measure.metrics.intervals import MAX_RUNS, more_seeds
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from consensus_bench.folder.study import RESULTS, RUN_FILES, stored_keys
-from consensus_bench.lab.lab import Store
+from consensus_bench.lab.store import Store
 
 _PREFIX: Final = ".repeat-"
 

@@ -10,7 +10,7 @@ import msgspec
 
 from consensus_bench.experiments.throughput.findings import Findings
 from consensus_bench.experiments.throughput.plan import Search
-from consensus_bench.lab.lab import Store
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
 

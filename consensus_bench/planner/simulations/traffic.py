@@ -15,7 +15,8 @@ import msgspec
 
 from consensus_bench.contract.phases import phase
 from consensus_bench.inputs.latency.loading import named_region
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.traffic import CountedRun, Flow, bytes_per_operation
 from consensus_bench.planner.results import Flows, Traffic
 from consensus_bench.planner.search import Demand, Deployment, region_of

@@ -8,7 +8,8 @@ from msgspec.structs import replace
 from consensus_bench.experiments.comparison.crash_trials import plan_crashes
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.lateness import Lateness
 from consensus_bench.measure.metrics.outage import Outage
 from consensus_bench.measure.outcome import FaultImpact, Outcome

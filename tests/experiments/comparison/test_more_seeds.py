@@ -11,7 +11,7 @@ from consensus_bench.api.scenarios import read_scenario
 from consensus_bench.experiments.comparison.more_seeds import seeds_needed
 from consensus_bench.experiments.comparison.run import run_prepared
 from consensus_bench.scenario.choices import set_up
-from consensus_bench.scenario.given import Given
+from consensus_bench.scenario.fields import Given
 from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import Scenario
 

@@ -16,7 +16,8 @@ from consensus_bench.experiments.failover.trial import fault_delay_ms, trials
 from consensus_bench.folder.failover import OF_WRITES
 from consensus_bench.folder.latency_tables import read_csv
 from consensus_bench.folder.tables import write_tables
-from consensus_bench.lab.lab import Lab, Store
+from consensus_bench.lab.lab import Lab
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.ending import Ending, is_cut_short
 from consensus_bench.measure.execution import ANSWERED
 from consensus_bench.measure.metrics.downtime import downtime_ms, downtime_of
