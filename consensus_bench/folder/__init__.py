@@ -1,1 +1,5 @@
-"""What the experiments write and the reports read: the names and schemas of tables, and the result of a plan."""
+"""What the experiments write and the reports read: a run folder's manifest and tables.
+
+comparison.py, failover.py, throughput.py, elections.py and study.py have the tables of each kind, and tables.py writes
+them. scores.py declares the scores that summarize them. Reports read the manifest through typed_manifest.py.
+"""
