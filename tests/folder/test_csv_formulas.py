@@ -47,6 +47,11 @@ def test_only_formulas_change(tmp_path):
     assert path.read_bytes() == b"site,ms\n't Zand,-1.5\n"
 
 
+def test_the_bytes_of_quoted_and_escaped_cells(tmp_path):
+    write_csv(path := tmp_path / "t.csv", ["site", "note"], [("a\r=b", None), ('"x", y', "=1")])
+    assert path.read_bytes() == b'"site",note\n"a\r=b",\n"""x"", y",\'=1\n'
+
+
 @pytest.mark.parametrize("quoting", [csv.QUOTE_MINIMAL, csv.QUOTE_ALL])
 def test_files_of_earlier_releases_and_other_programs_keep_their_apostrophes(tmp_path, quoting):
     with (path := tmp_path / "t.csv").open("w", newline="") as file:
@@ -81,7 +86,7 @@ def test_a_run_folder_has_no_formulas_and_loads_with_its_names(tmp_path):
 def test_no_module_bypasses_the_writer_or_its_inverse():
     bypass = re.compile(r"csv\.(Dict)?[wW]riter\(|\.to_csv\(|pd\.read_csv\((?!open_csv)")
     files = Path(consensus_bench.__file__).parent.rglob("*.py")
-    assert [path.name for path in files if bypass.search(path.read_text(encoding="utf-8"))] == []
+    assert [path.name for path in files if bypass.search(path.read_text(encoding="utf-8"))] == ["writing.py"]
 
 
 def test_the_copy_of_a_data_frame_has_no_formula_and_the_same_names(tmp_path):

@@ -1,6 +1,5 @@
 """Reads time series from JSON: the results of Prometheus' query API, and VictoriaMetrics' export."""
 
-import json
 import math
 import re
 from typing import Any, Final, NamedTuple
@@ -8,6 +7,7 @@ from typing import Any, Final, NamedTuple
 from consensus_bench.contract import ConfigError
 from consensus_bench.files.shell import quoted
 from consensus_bench.inputs.disks.time_series import UNTIMED, TimeSeries, in_seconds
+from consensus_bench.inputs.tabular.nested import OBJECT_ON_A_LINE, json_objects
 
 WEEK_QUERY: Final = "curl -fsS http://localhost:9090/api/v1/query -o week.json --data-urlencode " + quoted(
     'query={__name__=~"etcd_disk_wal_(fsync|write)_duration_seconds_(bucket|sum)'
@@ -15,9 +15,6 @@ WEEK_QUERY: Final = "curl -fsS http://localhost:9090/api/v1/query -o week.json -
 )
 """Fetches the raw counters from which ``plan`` chooses etcd's timeout."""
 _KEYS: Final = ('"metric"', '"resultType"', '"errorType"')
-_OBJECT: Final = r'[ \t\[\],]*+(?=\{\s*"[^"\n]*"\s*:)'
-_NEXT_OBJECT: Final = re.compile(_OBJECT)
-_OBJECT_ON_A_LINE: Final = re.compile(f"^{_OBJECT}", re.M)
 _MAX_QUOTED: Final = 200
 
 
@@ -32,28 +29,18 @@ class QueryResults(NamedTuple):
 def has_query_results(text: str) -> bool:
     """Whether ``text`` holds a result, an export or an error of the query API."""
     has_key = any(key in text and re.search(rf"{key}\s*:", text) for key in _KEYS)
-    return has_key and _OBJECT_ON_A_LINE.search(text) is not None
+    return has_key and OBJECT_ON_A_LINE.search(text) is not None
 
 
 def read_query_results(text: str) -> QueryResults:
     """Read every JSON document in ``text``. Appended results need no line break between them."""
     collector = _Collector()
-    decoder = json.JSONDecoder(object_hook=collector.take)
     between = []
     end = 0
-    found = _OBJECT_ON_A_LINE.search(text)
-    while found:
-        start = found.end()
-        between.append(text[end:start])
-        try:
-            _, end = decoder.raw_decode(text, start)
-        except ConfigError:
-            raise
-        except (ValueError, KeyError, TypeError, AttributeError, OverflowError, RecursionError) as error:
-            line = text.count("\n", 0, start) + 1
-            raise ConfigError(f"the JSON from line {line} is not a complete result of Prometheus' query API") from error
-        between.append("\n" * text.count("\n", start, end))
-        found = _NEXT_OBJECT.match(text, end) or _OBJECT_ON_A_LINE.search(text, end)
+    what = "a complete result of Prometheus' query API"
+    for _, start, stop in json_objects(text, OBJECT_ON_A_LINE, collector.take, what):
+        between += [text[end:start], "\n" * text.count("\n", start, stop)]
+        end = stop
 
     if collector.empty and not collector.series:
         needed = "make job select one etcd cluster, scraped for at least 20 minutes"

@@ -2,9 +2,9 @@
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final
+from typing import Any, Final
 
-from consensus_bench.inputs.tabular.nested import json_value
+from consensus_bench.inputs.tabular.nested import json_objects
 
 _FIELDS: Final = {"Snt": "sent", "Loss%": "loss", "Best": "min", "Avg": "mean", "Wrst": "max", "StDev": "mdev"}
 _DEFAULT_TITLES: Final = ("Loss%", "Snt", "Last", "Avg", "Best", "Wrst", "StDev")
@@ -12,7 +12,7 @@ _TITLE: Final = re.compile(r"Loss%|\b(?:Drop|Rcv|Snt|Last|Best|Avg|Wrst|StDev|Gm
 _NUMBER: Final = re.compile(r"\d+(?:\.\d+)?")
 _HOP: Final = re.compile(r"^[ \t]*(?P<number>\d{1,3})\.(?:\|--| AS\S+) +(?P<host>\S+)(?P<rest>.*)", re.M)
 _CSV_START: Final = re.compile(r"^Mtr_Version,", re.M)
-_JSON_START: Final = re.compile(r'\{\s*"report"\s*:\s*\{\s*"(?:mtr|hubs)"')
+_JSON_START: Final = re.compile(r'(?=\{\s*"report"\s*:\s*\{\s*"(?:mtr|hubs)")')
 
 type _Hop = tuple[int, str, Mapping[str, object]]
 """A line number, a host and its statistics by title."""
@@ -64,9 +64,13 @@ def _csv_hops(text: str) -> Iterable[_Hop]:
 
 
 def _json_hops(text: str) -> Iterable[_Hop]:
-    for start in _JSON_START.finditer(text):
-        try:
-            report = json_value(text, start.start())[0]["report"]
-            yield text.count("\n", 0, start.start()) + 1, str(report["mtr"]["dst"]), dict(report["hubs"][-1])
-        except ValueError, LookupError, TypeError:
-            continue  # an interrupted run
+    for hop, start, _ in json_objects(text, _JSON_START, _last_hub, "a complete report of mtr: remove it"):
+        if isinstance(hop, tuple):
+            yield text.count("\n", 0, start) + 1, *hop
+
+
+def _last_hub(parsed: dict[str, Any]) -> dict[str, Any] | tuple[str, dict[str, Any]]:
+    """Convert a report that has hops to its host and its last hop. Any other object stays as it is."""
+    if "report" not in parsed or not parsed["report"]["hubs"]:
+        return parsed
+    return str(parsed["report"]["mtr"]["dst"]), dict(parsed["report"]["hubs"][-1])

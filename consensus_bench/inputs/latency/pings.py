@@ -135,7 +135,12 @@ def _valid_ms(text: str, where: str, errors: CellErrors) -> float:
 
 
 def _runs(file: Path, text: str, errors: dict[str, CellErrors]) -> Iterator[_Run]:
-    for line, fields in [*_summaries(text), *last_hops(text)] or _compact_lines(file, text):
+    try:
+        hops = [*last_hops(text)]
+    except ConfigError as error:
+        raise ConfigError(f"{file}: {error}") from error
+
+    for line, fields in [*_summaries(text), *hops] or _compact_lines(file, text):
         where = f"{file}:{line}"
         loss = float(fields.get("loss") or 0)
         present = [column for column in PING_COLUMNS if fields.get(column) is not None]

@@ -57,8 +57,8 @@ class _Tables(NamedTuple):
 
 def parse_table(data: bytes, file: str, given: TableFormat) -> Table:
     """Parse ``data``, the content of ``file``. The tables of an HTML or Markdown page are merged."""
-    beginning = "" if is_binary(data) else decoded(data, file)[:_SNIFFED_CHARACTERS]
-    if not (beginning.strip() or is_binary(data)):
+    beginning = "" if is_binary(data, file) else decoded(data, file)[:_SNIFFED_CHARACTERS]
+    if not (beginning.strip() or (data and is_binary(data, file))):
         raise ConfigError(f"{file}: the file is empty: {EXAMPLES}")
     if is_ping_output(beginning[:_PING_CHARACTERS]):
         raise ConfigError(f"{file}: ping output needs a folder with one file per source (SOURCE.txt): pass that folder")

@@ -11,7 +11,11 @@ from consensus_bench.inputs.tabular.sheet import Row, Sheet, rows_of
 
 MAX_DEPTH: Final = 32
 _COMMENT_OR_FENCE: Final = re.compile(r"^[ \t]*(?:#|//|```)(.*)$", re.M)
-_JSON_START: Final = re.compile(r'(?:\s|(?:#|//|```).*\n)*+(?:\{|\[\s*[\[\]{"]|\[[\d\s.]+,)')
+_JSON_START: Final = re.compile(r'(?:\s|(?:#|//|```).*\n)*+(?:\{(?![%{:#])|\[\s*[\[\]{"]|\[[\d\s.]+,)')
+"""A brace before one of ``%{:#`` is a tag of a page's template, such as ``{% include note.html %}``."""
+_OBJECT: Final = r'[ \t\[\],]*+(?=\{\s*"[^"\n]*"\s*:)'
+_NEXT_OBJECT: Final = re.compile(_OBJECT)
+OBJECT_ON_A_LINE: Final = re.compile(f"^{_OBJECT}", re.M)
 _DECODER: Final = json.JSONDecoder()
 _NUMBERS_AS_TEXT: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 _NOT_SPACE: Final = re.compile(r"\S")
@@ -59,11 +63,34 @@ def json_value(text: str, at: int, decoder: json.JSONDecoder = _DECODER) -> tupl
         raise json.JSONDecodeError("a number with thousands of digits cannot be read", text, at) from None
 
 
+def json_objects(
+    text: str, before: re.Pattern[str], convert: Callable[[dict[str, Any]], Any], what: str
+) -> Iterator[tuple[Any, int, int]]:
+    """Yield each JSON object in a program's output, with its start and end.
+
+    An object follows a match of ``before``, or another object. ``convert`` is the decoder's ``object_hook``. If an
+    object is damaged, or ``convert`` fails on it, a ``ConfigError`` says that it is not ``what``.
+    """
+    decoder = json.JSONDecoder(object_hook=convert)
+    found = before.search(text)
+    while found:
+        start = found.end()
+        try:
+            value, end = decoder.raw_decode(text, start)
+        except ConfigError:
+            raise
+        except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError) as error:
+            line = text.count("\n", 0, start) + 1
+            raise ConfigError(f"the JSON from line {line} is not {what}") from error
+        yield value, start, end
+        found = _NEXT_OBJECT.match(text, end) or before.search(text, end)
+
+
 def json_sheets(text: str, file: str, shapes: Shapes) -> list[Sheet]:
     """The tables in one JSON value, or in a sequence of values (JSON Lines)."""
     values, lines = _json_values(_COMMENT_OR_FENCE.sub("", text), file)
     data = values if len(values) > 1 else values[0]
-    level = [data]
+    level = [data] if isinstance(data, dict | list) else []
     for _ in range(MAX_DEPTH):
         inner = chain.from_iterable(value.values() if isinstance(value, dict) else value for value in level)
         level = [value for value in inner if isinstance(value, dict | list)]

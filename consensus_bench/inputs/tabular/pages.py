@@ -1,22 +1,24 @@
 """Tables in Markdown and HTML pages. A cell holds the text that a reader of the page sees, without footnote marks."""
 
-import html
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final, NamedTuple
+from functools import cache
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.inputs.tabular.numbers import float_or_nan
 from consensus_bench.inputs.tabular.sheet import Sheet, rows_of
 from consensus_bench.inputs.tabular.text import text_sheet
 
+if TYPE_CHECKING:
+    from markdown_it import MarkdownIt
+
 _MARKDOWN_RULE: Final = re.compile(r"\n(?=[ \t:-]*\|)[ \t|:]*-[ \t|:-]*\n")
 _MARKDOWN_TABLE: Final = re.compile(rf"^[^|\n]*\|.*{_MARKDOWN_RULE.pattern}(?:[^|\n]*\|.*\n?)+", re.M)
+"""markdown-it would miss a table whose rule has a cell too few, and silently drop the cells beyond the header's."""
 _MARKDOWN_FOOTNOTE: Final = re.compile(r"\[\^[\w-]+\]|\^\w+\^|(?<=\S) ?\[[\[\\]*[\w*]{1,2}[\\\]]*\]\(#[^()]*\)")
-_TAG: Final = re.compile(r"<(a|b|i|u|p|em|strong|code|span|div|font|sub|small)(?:\s[^<>]*)?>(?P<text>.*?)</\1>", re.I)
-_EMPHASIS: Final = re.compile(r"(\*\*|`)(?P<text>.+?)\1")
-_LINK: Final = re.compile(r"\[(?P<text>[^\[\]]*)\]\([^()\s]*[/#.][^()\s]*\)")
-_ASIDE: Final = re.compile(r"<(sup|del)\b[^<>]*>.*?</\1>|~~.+?~~", re.I)
+_ASIDE: Final = re.compile(r"<(sup|del|s)\b[^<>]*>.*?</\1>|~~.+?~~", re.I)
+_TAG_NAME: Final = re.compile(r"[\w-]+")
 
 _HTML_TABLE: Final = re.compile(r"<table\b[^<>]*>\s*<", re.I)
 _STYLE: Final = "translate(@style, ' ', '')"
@@ -69,12 +71,24 @@ def _last_line(text: str) -> str:
     return text.strip().rpartition("\n")[2].strip()
 
 
+@cache
+def _markdown_parser() -> MarkdownIt:
+    from markdown_it import MarkdownIt  # the game's static build lacks it
+
+    return MarkdownIt("commonmark").disable("autolink")
+
+
 def _markdown_text(cell: str) -> str:
     """Strip the markup of a cell. Names such as ``<spare>`` are preserved."""
-    cell = re.sub(r"(?i)</?br ?/?>", " ", _ASIDE.sub("\0", _MARKDOWN_FOOTNOTE.sub("\0", cell)))
-    for markup in (_TAG, _TAG, _EMPHASIS, _LINK):  # _TAG is applied twice for nested tags, such as a bold link
-        cell = markup.sub("\0\\g<text>\0", cell)
-    return re.sub(r"&#?\w+;", lambda entity: html.unescape(entity[0]), _joined(cell))
+    cell = _ASIDE.sub("<b></b>", _MARKDOWN_FOOTNOTE.sub("<b></b>", cell))
+    parts = []
+    for token in _markdown_parser().parseInline(cell)[0].children or ():
+        tag = _TAG_NAME.search(token.content.lower()) if token.type == "html_inline" else None
+        if tag and tag[0] == "br":
+            parts.append(" ")
+        elif token.type != "image" and not (tag and f"</{tag[0]}>" in cell.lower()):
+            parts.append(token.content)
+    return _joined("\0".join(parts))
 
 
 def _joined(parts: str) -> str:

@@ -4,6 +4,7 @@ Other files may have names that start with an apostrophe and an equals sign. So 
 itself: its first title alone is quoted without need, which no CSV parser notices.
 """
 
+import csv
 import io
 import re
 from collections.abc import Iterable, Sequence
@@ -13,7 +14,6 @@ from typing import Final
 _FORMULA: Final = re.compile(r"'*(?:[\t\r]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])")
 """Matches the start of a formula, also in full width, and after apostrophes so that escaping can be undone."""
 _NUMBER: Final = re.compile(r"[-+](?:(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?|inf)?")
-_NEEDS_QUOTES: Final = re.compile(r'[",\r\n]')
 _CELL: Final = re.compile(r'"(?:[^"]|"")*+"|[^,\r\n]+')
 _MARK: Final = re.compile(r'"[^",\r\n]*"(?:,(?:"(?=[^",\r\n]*(?:[,\r\n]|""))(?:[^"]|"")*+"|[^",\r\n]*))+\r?\n')
 """Matches a header in which the first title, and no other, is quoted without need."""
@@ -27,17 +27,15 @@ def write_rows(path: Path, header: Sequence[object], rows: Iterable[Iterable[obj
 def csv_text(header: Sequence[object], rows: Iterable[Iterable[object]], line_end: str = "\n") -> str:
     """Return the content of the file that ``write_rows`` writes."""
     texts = [["" if cell is None else str(cell) for cell in row] for row in (header, *rows)]
-    lines = [[_written(text) for text in row] for row in texts]
-    if any(_needs_escape(text) for row in texts for text in row) and not _NEEDS_QUOTES.search(texts[0][0]):
-        lines[0][0] = f'"{lines[0][0]}"'
-    return "".join(",".join(line) + line_end for line in lines)
+    escaped = [[f"'{text}" if _needs_escape(text) else text for text in row] for row in texts]
+    file = io.StringIO()
+    csv.writer(file, lineterminator=line_end).writerows(escaped)
+    content = file.getvalue()
 
-
-def _written(text: str) -> str:
-    """Escape and quote a cell. ``csv.writer`` would not quote a carriage return, after which a formula could start."""
-    if _needs_escape(text):
-        text = f"'{text}"
-    return '"{}"'.format(text.replace('"', '""')) if _NEEDS_QUOTES.search(text) else text
+    if escaped == texts or not escaped[0] or content.startswith('"'):
+        return content
+    first_title = escaped[0][0]
+    return f'"{first_title}"{content.removeprefix(first_title)}'
 
 
 def _needs_escape(text: str) -> bool:

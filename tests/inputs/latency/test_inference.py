@@ -17,7 +17,7 @@ from consensus_bench.topology import Topology
 MATRIX = ",elm,fir,oak\nelm,0,30,50\nfir,30,0,70\noak,50,70,0\n"
 
 
-def load(folder: Path, text: str, name: str = "lab.csv", **table: str) -> Topology:
+def load(folder: Path, text: str, name: str = "lab.txt", **table: str) -> Topology:
     (folder / name).write_text(text, encoding="utf-8")
     return load_topology(str(folder / name), table=table)
 

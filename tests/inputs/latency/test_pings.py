@@ -89,3 +89,10 @@ def test_windows_ping_in_a_code_page_is_refused_for_its_encoding(tmp_path: Path)
     (tmp_path / "elm.txt").write_text(WINDOWS["German"].format("192.0.2.2"), "cp850")
     with pytest.raises(ConfigError, match=r"elm\.txt:1: .*UTF-8"):
         load_topology(str(tmp_path))
+
+
+def test_a_damaged_json_report_is_named(tmp_path: Path) -> None:
+    report = OUTPUTS["mtr --json"].format(host="fir", ms=20, loss=0)
+    (tmp_path / "elm.json").write_text(f"{report}{report[:-30]}\n{report}")
+    with pytest.raises(ConfigError, match=r"elm\.json: .*line 3"):
+        load_topology(str(tmp_path))

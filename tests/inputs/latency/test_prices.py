@@ -12,8 +12,8 @@ AWS = load_topology("aws-2025")
 
 
 def load(folder: Path, text: str) -> Prices:
-    (folder / "prices.csv").write_text(text, encoding="utf-8")
-    return load_prices(AWS, folder / "prices.csv")
+    (folder / "prices.txt").write_text(text, encoding="utf-8")
+    return load_prices(AWS, folder / "prices.txt")
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ MATRIX = ",Ashburn,Dublin,Tokyo\nAshburn,0,68.25,150.5\nDublin,68.25,0,201\nToky
 MAPS = {"Ashburn": {"Dublin": 68.25, "Tokyo": 150.5}, "Dublin": {"Tokyo": 201}}
 
 
-def load(folder: Path, content: str | bytes, name: str = "mine.csv") -> Topology:
+def load(folder: Path, content: str | bytes, name: str = "mine.txt") -> Topology:
     file = folder / name
     file.write_bytes(content if isinstance(content, bytes) else content.encode())
     return load_topology(str(file))

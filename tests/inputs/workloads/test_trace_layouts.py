@@ -56,9 +56,9 @@ def rows(trace):
     return [(ns / 1e6, KINDS[kind], key) for ns, key, _, kind in trace.rows.tolist()]
 
 
-def setup(text, scenario=None, **workload):
-    Path("t.csv").write_text(text)
-    return prepare(make_scenario({"workload": {"preset": "t.csv", **workload}, "no_sweeps": True, **(scenario or {})}))
+def setup(text, scenario=None, file="t.csv", **workload):
+    Path(file).write_text(text)
+    return prepare(make_scenario({"workload": {"preset": file, **workload}, "no_sweeps": True, **(scenario or {})}))
 
 
 @pytest.mark.parametrize(
@@ -322,7 +322,7 @@ def test_a_saved_scenario_whose_log_has_an_unstated_clock_gets_a_remedy_that_wor
 
 
 def test_a_single_json_record_is_replayed_at_one_site():
-    prepared = setup('{"time_ms": 0, "op": "put", "key": "a"}\n')
+    prepared = setup('{"time_ms": 0, "op": "put", "key": "a"}\n', file="t.jsonl")
     assert (prepared.replay.main.rows, prepared.client_sites) == (1, prepared.sites[:1])
 
 
