@@ -66,7 +66,8 @@ def _csv_hops(text: str) -> Iterable[_Hop]:
 def _json_hops(text: str) -> Iterable[_Hop]:
     for hop, start, _ in json_objects(text, _JSON_START, _last_hub, "a complete report of mtr: remove it"):
         if isinstance(hop, tuple):
-            yield text.count("\n", 0, start) + 1, *hop
+            host, statistics = hop
+            yield text.count("\n", 0, start) + 1, host, statistics
 
 
 def _last_hub(parsed: dict[str, Any]) -> dict[str, Any] | tuple[str, dict[str, Any]]:
