@@ -10,10 +10,10 @@ from consensus_bench.report.compare.reader import read_comparison
 from consensus_bench.report.compare.runs import latency_runs
 from consensus_bench.report.compare.scores import crash_scores
 from consensus_bench.report.elections import ElectionTimes
+from consensus_bench.report.failover.reader import FailoverRun
 from consensus_bench.report.failover.summary import fault_topic, fault_trials
 from consensus_bench.report.frames import Frame, records
 from consensus_bench.report.memo import remembering
-from consensus_bench.report.readers import FailoverRun
 from consensus_bench.report.study.rows import StudyRows
 from consensus_bench.report.throughput import Throughput
 from consensus_bench.report.topics.downtime_scores import fault_doubts, fault_scores, values_of

@@ -17,7 +17,7 @@ def values(rows, protocol):
 
 def _check_printable(row):
     """A table, a headline and results.csv take these as text."""
-    words = [row.condition, row.label, row.phrase, row.site, row.between]
+    words = [row.condition, row.label, row.phrase, row.site]
     words += [word for each in row.measures for word in (each.key, each.name, each.noun, each.unit, each.number(1.0))]
     assert all(isinstance(word, str) for word in words) and "None" not in " ".join(words)
 

@@ -2,9 +2,10 @@
 
 from typing import Final
 
-from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES, SURVIVING_WAIT, WAITS
+from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES, SURVIVING_WAIT
 from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.intervals import quantile
+from consensus_bench.migrations.crashes import CrashMethod, crash_method
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, with_local_reads
 from consensus_bench.report.common.outcomes.impact import times_by_seed
 from consensus_bench.report.common.setup.conditions import election_timeouts
@@ -17,30 +18,24 @@ INTERRUPTED_WAIT: Final = "failover_crashed_site_wait_ms"
 """The key of the longest wait at the crashed site. Only ``crash_trials.csv`` has its values."""
 OWN_WORKLOAD: Final = "failover_own_workload_ms"
 """The key of the surviving sites' downtime while clients retry. Only ``crash_trials.csv`` has its values."""
-GAPS: Final = ("failover_ms", "failover_worst_site_ms")
-"""The median of the longest gap at all sites at once, and at the worst-hit one."""
 _IN_TRIALS_WITH_RETRIES: Final = {INTERRUPTED_WAIT: "longest_wait_ms", OWN_WORKLOAD: "surviving_sites_ms"}
 
 
-def has_only_gaps(run: ComparisonFolder) -> bool:
-    """Whether the scorecard has the longest gaps between responses (``GAPS``) in place of the downtimes."""
-    measured = run.scorecard.dropna(axis="columns", how="all")
-    return GAPS[0] in measured and not any(name in measured for name in (*RECOVERIES, *WAITS))
-
-
-def keeps_workload(run: ComparisonFolder) -> bool:
-    """Whether the trials keep the user's workload where it matters, instead of a light load."""
-    return run.recorded.crash is not None and run.recorded.crash.keeps_workload
+@remembered
+def method_of(run: ComparisonFolder) -> CrashMethod:
+    """Return how the crash was measured."""
+    crash = run.recorded.crash
+    return crash_method(run.scorecard, keeps_workload=crash is not None and crash.keeps_workload)
 
 
 def surviving_column(run: ComparisonFolder) -> str:
     """Return the scorecard's column for the downtime at the surviving sites."""
-    return SURVIVING_SITES if keeps_workload(run) else RECOVERIES[0]
+    return method_of(run).column(SURVIVING_SITES)
 
 
 def waiting_column(run: ComparisonFolder) -> str:
     """Return the scorecard's column for the longest wait at the surviving sites."""
-    return SURVIVING_WAIT if keeps_workload(run) else WAITS[0]
+    return method_of(run).column(SURVIVING_WAIT)
 
 
 def has_surviving_sites(run: ComparisonFolder) -> bool:
@@ -55,7 +50,7 @@ def silenced_by_workload(run: ComparisonFolder) -> dict[str, list[float]]:
 
     A protocol is included if most of its trials have such a downtime, or if one is longer by a whole outage.
     """
-    if keeps_workload(run):
+    if not method_of(run).is_light:
         return {}
     unshared = trial_downtimes(run, RECOVERIES[0])
     silenced = {}

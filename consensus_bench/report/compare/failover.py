@@ -17,6 +17,7 @@ from consensus_bench.folder.comparison import (
 from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.intervals import quantile
 from consensus_bench.measure.metrics.plausibility import RESPONDS_EARLY
+from consensus_bench.migrations.crashes import GAPS
 from consensus_bench.report.common.outcomes.caveats import failover_best_case
 from consensus_bench.report.common.outcomes.downtime_phases import BY_PHASE
 from consensus_bench.report.common.outcomes.impact import AVERAGE_USER, DOWNTIME, median_trial
@@ -25,13 +26,11 @@ from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.setup.groups import LONGEST_WAIT, has_several_groups
 from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.compare.crashes import (
-    GAPS,
     INTERRUPTED_WAIT,
     OWN_WORKLOAD,
-    has_only_gaps,
     has_surviving_sites,
     headline_crashes,
-    keeps_workload,
+    method_of,
     recovery_notes,
     silenced_by_workload,
     surviving_column,
@@ -112,7 +111,7 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
     surviving = surviving if ruled else deciding[0]
 
     trials = _surviving_trials(run)
-    if not has_only_gaps(run):
+    if not method_of(run).gaps:
         surviving = _with_minor_details(explained(surviving, trials, run.recorded, _time(run), verdict(deciding).front))
     at_sites = [surviving, *(row for column, row in others if _NAMES[column] == _AT_CRASH)]
     further = [replace(as_ranked(row), is_quoted=True) for column, row in others if _is_further(run, column, row)]
@@ -150,7 +149,7 @@ def _with_doubts(run: ComparisonFolder, row: Row) -> Row:
 
 def _longer_under_workload(run: ComparisonFolder) -> dict[str, float]:
     """Return how much longer the surviving sites are down under the user's load than in the trials that decide."""
-    if not keeps_workload(run):
+    if method_of(run).is_light:
         return {name: quantile(sorted(times_ms), 0.5) for name, times_ms in silenced_by_workload(run).items()}
     trials = run.crash_trials.reindex(columns=["protocol", "metric", "downtime_ms", "surviving_sites_ms"])
     loaded = by_protocol(trials[trials["metric"] == SURVIVING_SITES].dropna(subset="downtime_ms"), run.recorded)
@@ -233,8 +232,8 @@ def _statistics(run: ComparisonFolder) -> tuple[str, str]:
 
 @remembered
 def _measured(run: ComparisonFolder) -> dict[str, Frame]:
-    if has_only_gaps(run):
-        columns = [*GAPS]
+    if method_of(run).gaps:
+        columns = [*method_of(run).gaps]
     elif has_several_groups(run.recorded):
         columns = [waiting_column(run), WAITS[1], INTERRUPTED_WAIT]
     else:
@@ -268,9 +267,9 @@ def _deviations(run: ComparisonFolder) -> Sequence[str]:
     measured = {*run.crash_trials.reindex(columns=["metric"])["metric"]}
     parts = {}
     if has_surviving_sites(run):
-        beside = SURVIVING_SITES if keeps_workload(run) else _CONTENDED
+        beside = _CONTENDED if method_of(run).is_light else SURVIVING_SITES
         parts["The surviving sites were"] = deviations_of(run, _OTHER_SITES, beside)
-    if has_surviving_sites(run) and keeps_workload(run) and _CONTENDED in measured:
+    if has_surviving_sites(run) and not method_of(run).is_light and _CONTENDED in measured:
         parts["The hot key was"] = deviations_of(run, _CONTENDED)
     if _CRASHED_SITE in measured:
         subject = "The average user" if _ruled_rows(run) else "The crashed site"
@@ -299,7 +298,7 @@ def _site_rows(run: ComparisonFolder) -> Iterator[Row]:
     by_site = split_by(run.crash, "site") if len(run.crash) else {}
     for site in filter(by_site.__contains__, run.client_sites):
         row = before_and_after(by_site[site], run.recorded, Places(run.recorded).city(site))
-        yield replace(row, condition=MAIN, site=site, between=" / ")
+        yield replace(row, condition=MAIN, site=site, form="list")
 
 
 def failover_scores(run: ComparisonFolder) -> dict[str, dict[str, float]]:
@@ -308,8 +307,8 @@ def failover_scores(run: ComparisonFolder) -> dict[str, dict[str, float]]:
         return {}
     if has_several_groups(run.recorded):
         names = [*WAITS, INTERRUPTED_WAIT, SURVIVING_WAIT]
-    elif has_only_gaps(run):
-        names = [*GAPS]
+    elif method_of(run).gaps:
+        names = [*method_of(run).gaps]
     else:
         names = [*RECOVERIES, FAILOVER_TAIL, SURVIVING_SITES, SURVIVING_TAIL]
     stored = {name: {str(key): ms for key, ms in scorecard_column(run, name).items()} for name in names}

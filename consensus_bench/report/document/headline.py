@@ -58,7 +58,7 @@ class _Quantity(NamedTuple):
         estimate = self.row.cells[protocol][self.position]
         if math.isnan(estimate.value):
             return "unknown"
-        if self.row.between == " of ":
+        if self.row.form == "count":
             return f"{cell(self.row, protocol)} {self.measure.name}"
         if estimate.value in self.measure.words:
             return _SPOKEN.get(estimate.value, self.measure.words[estimate.value])
@@ -259,7 +259,7 @@ def _quoted(topic: Topic) -> Iterator[str]:
 
 def _main_quantity(row: Row) -> _Quantity:
     """Return the first ranked measure or, without any, the first one. Of a change, it is the later value."""
-    return [*_ranked([row]), _Quantity(row, len(row.measures) - 1 if row.between == " → " else 0)][0]
+    return [*_ranked([row]), _Quantity(row, len(row.measures) - 1 if row.form == "change" else 0)][0]
 
 
 def exceptions(topic: Topic) -> Iterator[tuple[Row, Verdict]]:
@@ -334,7 +334,7 @@ def _quote(quantity: _Quantity) -> str:
     values = _each(groups)
     if len(groups) == 1 and len(quantity.row.cells) > 1:
         values = f"{next(iter(groups))} for {'both' if len(quantity.row.cells) == 2 else 'all'}"
-    if quantity.row.between == " of ":  # the noun of a count is the event that it counts
+    if quantity.row.form == "count":  # the noun of a count is the event that it counts
         return f"{quantity.subject} in {values}"
     return quantity.under_condition(f"the {quantity.noun} is {values}")
 

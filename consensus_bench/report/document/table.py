@@ -18,6 +18,8 @@ _WITHOUT_WINNER: Final = {"uncertain": "unclear"}
 _LONGEST_NAMES: Final = 17
 _PARTS_ERROR: Final = 0.02
 """Parts that miss their total by more than this share are not rounded to fit it."""
+_SEPARATORS: Final = {"list": " / ", "count": " of ", "change": " → ", "range": " to "}
+"""What separates the values in a cell, by ``Row.form``."""
 
 
 def topic_table(topic: Topic) -> Table:
@@ -100,18 +102,18 @@ def cell(row: Row, protocol: str, usual: Sequence[Measure] = ()) -> str:
     if protocol not in row.cells:
         return MISSING
     pairs = [*zip(row.measures, row.cells[protocol], strict=True)]
-    while len(pairs) > 1 and row.between == " / " and not pairs[-1][0].better and math.isnan(pairs[-1][1].value):
+    while len(pairs) > 1 and row.form == "list" and not pairs[-1][0].better and math.isnan(pairs[-1][1].value):
         pairs.pop()
     texts = [number(*each) for each in pairs]
     numbers = [index for index, each in enumerate(pairs) if _is_number(*each)]
     if not numbers:
-        return row.between.join(dict.fromkeys(texts))
+        return _SEPARATORS[row.form].join(dict.fromkeys(texts))
 
     unit = _unit(row.measures)
     if not unit or unit != _unit(usual):
         for index in numbers[-1:] if unit else numbers:
             texts[index] = with_unit(*pairs[index])
-    return row.between.join(texts)
+    return _SEPARATORS[row.form].join(texts)
 
 
 def detail_lines(
@@ -201,14 +203,14 @@ def _names(measures: Iterable[Measure]) -> str:
 def heading(topic: Topic) -> str:
     """Name what a table shows, with the measures and the unit of its first row."""
     first = topic.rows[0]
-    measures = first.measures[:1] if first.between == " of " else first.measures  # both count the same things
+    measures = first.measures[:1] if first.form == "count" else first.measures  # both count the same things
     statistics = ", ".join(filter(None, [_names(measures), _unit(measures)]))
     return f"{topic.heading} ({statistics})" if topic.heading and statistics else topic.heading or statistics
 
 
 def row_label(row: Row, usual: Sequence[Measure]) -> str:
     """Return a row's label, with the names of its measures unless they are the ``usual`` ones."""
-    is_plain = len(row.measures) == 1 or row.between != " / " or _names(row.measures) == _names(usual)
+    is_plain = len(row.measures) == 1 or row.form != "list" or _names(row.measures) == _names(usual)
     return row.label if is_plain else f"{row.label} ({_names(row.measures)})"
 
 

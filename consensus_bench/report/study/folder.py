@@ -11,6 +11,7 @@ from consensus_bench.files.shell import quoted
 from consensus_bench.folder.manifest_file import read_manifest
 from consensus_bench.folder.other_releases import other_release, repeating_command
 from consensus_bench.folder.study import missing_shard, unfinished_runs
+from consensus_bench.migrations.unmeasured import names_surviving_sites
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.common.outcomes.checks import general_warnings, safety_line
 from consensus_bench.report.common.pages.folder import Charts
@@ -103,7 +104,7 @@ class StudyReport(StudyRows, WithThroughputs, WithDowntimes):
         return self.results.assign(options="configured") if self.kind == "throughput" else self.results[:0]
 
     def trial_rows(self) -> Frame:
-        if self.kind != "failover" or "other_sites_ms" not in self.results:
+        if self.kind != "failover" or not names_surviving_sites(self.results):
             return self.results[:0]
         trials = (each for each in self.combinations.values() if isinstance(each, Trials))
         kept = sorted(label for each in trials for label in each.with_clients.index)

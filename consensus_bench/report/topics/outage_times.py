@@ -125,7 +125,7 @@ def count_row(trials: Frame, is_counted: Series, manifest: Manifest, key: str, l
     }
     counted = replace(COUNT, key=f"{key}_trials", noun=event)
     measures = (counted, replace(COUNT, key=f"{key}_of_trials"))
-    return Row(condition="", label=label, measures=measures, cells=cells, between=" of ", is_quoted=bool(event))
+    return Row(condition="", label=label, measures=measures, cells=cells, form="count", is_quoted=bool(event))
 
 
 def has_any(row: Row) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.migrations.unmeasured import has_batching_presets, tried_other_options
 from consensus_bench.report.common.outcomes.caveats import saturated, with_local_reads
 from consensus_bench.report.common.setup.presets import batching_alone
 from consensus_bench.report.frames import Frame, split_by
@@ -81,7 +82,7 @@ def searched_topic(searches: Frame, manifest: Manifest, *, hot_share: float | No
 
     batched = [name for name, each in found.items() if each.batches]
     rivals = [name for name in found if name not in batched]
-    if "batch_size" not in searches and "at_leader" in searches:  # a study stores no options, but its presets batch
+    if "batch_size" not in searches and has_batching_presets(searches):  # a study stores no options
         batched = rivals
     cells = _with_doubts(_estimates(found), manifest, stale, (), batching_alone(manifest, batched, rivals))
 
@@ -148,7 +149,7 @@ def estimated_topic(
 def option_rows(searches: Frame, manifest: Manifest, early: Collection[str] = ()) -> dict[str, Row]:
     """Return a comparison's estimates by their ``OPTIONS``. Only "configured" is there if no others were tried."""
     stale = with_local_reads(manifest, manifest.protocols)
-    is_untuned = "low_ops" not in searches or manifest.settings.get("method") == 1
+    is_untuned = not tried_other_options(searches, manifest.settings)
     tried = with_options(searches)
     if len(tried["configured"]) == len(searches):
         tried = {"configured": searches}

@@ -43,7 +43,7 @@ def range_details(row: Row) -> Iterator[Row]:
     if shown := {name: each for name, each in notable_ranges(row).items() if not each.doubt}:
         ends = tuple(replace(measure, key=f"{end}_ops", name=end, better="") for end in ("low", "high"))
         cells = {name: (Estimate(each.low), Estimate(each.high)) for name, each in shown.items()}
-        yield Row(condition=row.condition, label="plausible range", measures=ends, cells=cells, between=" to ")
+        yield Row(condition=row.condition, label="plausible range", measures=ends, cells=cells, form="range")
 
 
 def second_estimates(found: _Maxima, rate: Measure) -> list[Row]:
