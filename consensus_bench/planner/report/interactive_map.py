@@ -170,7 +170,8 @@ def _plane(topology: Topology) -> dict[str, list[Any]]:
     squares = np.where(np.isfinite(distance), distance, 0) ** 2
     centred = squares - squares.mean(axis=0) - squares.mean(axis=1)[:, None] + squares.mean()
     values, vectors = np.linalg.eigh(-centred / 2)
-    points = vectors[:, [-1, -2]] * np.sqrt(np.maximum(values[[-1, -2]], 0))
+    axes = np.pad(vectors * np.sqrt(np.maximum(values, 0)), [(0, 0), (1, 0)])  # a single site has only one
+    points = axes[:, [-1, -2]]
     points *= np.where(points[0] > 0, -1, 1)  # eigenvectors have arbitrary signs: put the first site top left
     points -= points.min(axis=0)
     extent = np.maximum(points.max(axis=0), 1e-3)
