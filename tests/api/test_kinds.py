@@ -117,7 +117,9 @@ def test_limits_are_in_the_result_the_manifest_and_at_the_top_of_the_report(kind
 @pytest.mark.parametrize("kind", EVERY_KIND)
 def test_each_declared_metric_is_a_column_of_its_table(kind, finished):
     folder = finished(kind).folder
-    for table in experiment("compare").measurements[:1] if kind == "study" else experiment(kind).measurements:
+    *stored, scores = experiment(kind).measurements  # a run has only those scores that its settings give
+    assert scores.metrics.keys() & next(iter(scores.rows(folder))).keys()
+    for table in experiment("compare").measurements[:1] if kind == "study" else stored:
         source = experiment(kind).measurements[0] if kind == "study" else table
         assert table.metrics.keys() <= next(iter(source.rows(folder))).keys()
     with pytest.raises(ConfigError, match="unknown metric"):

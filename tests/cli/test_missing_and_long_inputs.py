@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from edited_folders import without_checksums
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
@@ -29,7 +30,7 @@ def shared(tmp_path_factory: pytest.TempPathFactory) -> Path:
     )  # fmt: skip
     table.unlink()
     shutil.rmtree(result.folder / "tables")
-    return result.folder
+    return without_checksums(result.folder)
 
 
 def test_the_recorded_matrix_replaces_a_missing_table(shared: Path, caplog: pytest.LogCaptureFixture) -> None:

@@ -18,12 +18,12 @@ VIRGINIA, OHIO, OREGON = SHARES
 DURATION_S = 10
 BROKEN_LINK = f"partition:{VIRGINIA}|{OREGON}@2"
 GROUPS = {
-    "crash:leader@2": {"": [OHIO, OREGON], "fault_site_": [VIRGINIA], "mean_": [*SHARES]},
-    f"crash-site:{VIRGINIA}@2": {"": [OHIO, OREGON]},
-    BROKEN_LINK: {"": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES]},
+    "crash:leader@2": {"": [OHIO, OREGON], "fault_site_": [VIRGINIA], "mean_": [*SHARES], "average_": [*SHARES]},
+    f"crash-site:{VIRGINIA}@2": {"": [OHIO, OREGON], "average_": [OHIO, OREGON]},
+    BROKEN_LINK: {"": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES], "average_": [*SHARES]},
     f"slow-link:{OREGON}@2,delay=0.6s": {
-        "": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES], "fault_site_": [OREGON],
-        "other_sites_": [VIRGINIA, OHIO],
+        "": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES], "average_": [*SHARES],
+        "fault_site_": [OREGON], "other_sites_": [VIRGINIA, OHIO],
     },
 }  # fmt: skip
 """The sites that count in the columns of ``scores`` with each prefix."""
@@ -45,6 +45,12 @@ def mean_by_shares(rows, column):
 def recomputed(key, rows):
     issued_s = rows["since_fault_s"] - rows["latency_ms"] / 1000
     is_after = rows["since_fault_s"] >= 0
+    if key == "average_downtime_p50_ms":  # each site's outage, or the time for which its late requests stand
+        sent = rows.assign(issued_s=issued_s).sort_values("issued_s")
+        stands_ms = -1000 * sent.groupby("site")["issued_s"].diff(-1)
+        late_ms = stands_ms.where(sent["latency_ms"] > 1000).groupby(sent["site"]).sum()
+        down_ms = {site: max(late_ms[site], recomputed("downtime", own)) for site, own in rows.groupby("site")}
+        return sum(SHARES[site] * ms for site, ms in down_ms.items()) / sum(map(SHARES.get, down_ms))
     if "downtime" in key:  # the longest time in which a site waits, and gets no response
         previous_s = rows.groupby("site")["since_fault_s"].shift()
         oldest_s = issued_s[::-1].groupby(rows["site"]).cummin()
