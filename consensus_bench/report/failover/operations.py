@@ -43,7 +43,8 @@ def stored_trials(run: FailoverResults, fault: str) -> Iterator[StoredTrial]:
         if trial in starts_ms.index:
             operations = _as_numbers(pd.concat(rows for _, rows in same), run.sites)
             window = Window(warmup_ns, round(durations_s[trial] * NS_PER_S))
-            yield StoredTrial(*trial, operations, window, round(starts_ms[trial] * NS_PER_MS))
+            protocol, seed = trial
+            yield StoredTrial(protocol, seed, operations, window, round(starts_ms[trial] * NS_PER_MS))
 
 
 def _pieces(run: FailoverResults, fault: str) -> Iterator[tuple[tuple[str, str], Frame]]:
