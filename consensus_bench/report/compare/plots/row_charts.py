@@ -97,9 +97,11 @@ def range_caption(run: ComparisonFolder) -> str:
 
 @remembered
 def failover(run: ComparisonFolder) -> RowChart:
-    """Show the trials behind the scorecard's downtimes."""
+    """Show the trials behind the scorecard's downtimes. Three rows fit beside the other headline charts."""
     topic = failover_topic(run)
     rows = [row for row in topic.rows if row.measures[0].unit == "s"] if topic else []
+    if len(rows) > 3:  # the average user includes the crashed site
+        rows = [row for row in rows if row.condition != "fault_site"]
     return RowChart(rows, "downtime after a crash, s", run.protocols, "trials")
 
 

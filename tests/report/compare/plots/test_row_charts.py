@@ -45,8 +45,9 @@ def test_the_charts_have_the_scores_and_their_uncertainty(reference):
         search = reference.capacity.query(f"protocol == 'epaxos' and variant == '{variant}'").iloc[0]
         assert (values(row, "low")[2], values(row, "high")[2]) == (search["low_ops"], search["high_ops"])
 
-    trials = values(row_charts.failover(reference).rows[0], "by_seed")
-    assert [median_low(own.values()) for own in trials] == pytest.approx([*scores["failover_surviving_sites_ms"]])
+    medians = ("average_downtime_p50_ms", "failover_surviving_sites_ms", "failover_contended_ms")
+    for row, key in zip(row_charts.failover(reference).rows, medians, strict=True):
+        assert [median_low(own.values()) for own in values(row, "by_seed")] == pytest.approx([*scores[key]])
 
     units = [reference.plot(name, Figure().subplots()).get_xlabel() for name in ("latency", "throughput", "failover")]
     assert [label.split()[-1] for label in units] == ["ms", "ops/s", "s"]
