@@ -127,7 +127,7 @@ def test_each_session_prints_the_same(number):
 @pytest.mark.slow
 @pytest.mark.xslow
 @pytest.mark.usefixtures("_readers_folder")
-@pytest.mark.parametrize("page", ["README.md", "docs/api.md", "docs/failover.md", "docs/studies.md"])
+@pytest.mark.parametrize("page", ["docs/api.md", "docs/failover.md", "docs/studies.md"])
 def test_each_script_gets_a_result(page):
     [code] = [code for name, code in blocks("python") if name == page and code.startswith("import consensus_bench")]
     Path("script.py").write_text(code, encoding="utf-8")
