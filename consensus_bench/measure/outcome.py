@@ -114,6 +114,8 @@ class FaultImpact(msgspec.Struct, frozen=True):
     terms: Sequence[Term] = ()
     lateness: dict[str, Lateness] = {}
     """By client site."""
+    fastest_ms: dict[str, float] = {}
+    """The lowest latency at each client site that got a response."""
 
 
 class Outcome(msgspec.Struct, frozen=True):

@@ -66,24 +66,6 @@ def _as_numbers(rows: Frame, sites: list[str]) -> Operations:
     )
 
 
-def fastest_by_site(run: FailoverResults, fault: str) -> dict[tuple[str, str], float]:
-    """Return the lowest latency in ms by protocol and site. It is empty if the operations are not stored."""
-    import pyarrow.parquet as pq
-
-    found: dict[tuple[str, str], float] = {}
-    if not run.has_operations:
-        return found
-    with pq.ParquetFile(run.folder / "operations.parquet") as file:
-        for batch in file.iter_batches(columns=["protocol", "fault", "site", "due_ns", "answered_ns"]):
-            rows = batch.to_pandas()
-            rows = rows[rows["fault"] == fault].dropna(subset="answered_ns")
-            rows = rows.assign(ms=(rows["answered_ns"] - rows["due_ns"]) / NS_PER_MS)
-            for row in records(rows.groupby(["protocol", "site"], observed=True)["ms"].min().reset_index()):
-                key = (row["protocol"], row["site"])
-                found[key] = min(row["ms"], found.get(key, math.inf))
-    return found
-
-
 def harms_of_operations(run: FailoverResults, fault: str) -> Frame:
     """Compute each trial's ``Harm``, by site and for ``ALL``. There are no rows if the operations are not stored."""
     import pandas as pd

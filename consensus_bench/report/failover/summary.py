@@ -19,7 +19,7 @@ from consensus_bench.report.document.blocks import Block
 from consensus_bench.report.document.headline import exceptions, headline
 from consensus_bench.report.document.screens import topic_blocks, topic_notes
 from consensus_bench.report.document.table import topic_table
-from consensus_bench.report.failover.operations import fastest_by_site, harms_of_operations
+from consensus_bench.report.failover.operations import harms_of_operations
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.formatting import display_names
 from consensus_bench.report.memo import remembered
@@ -28,7 +28,7 @@ from consensus_bench.report.notes import Note, as_notes, condition, open_questio
 from consensus_bench.report.topics.downtime import downtime_topic, further_rows
 from consensus_bench.report.topics.downtime_notes import timed
 from consensus_bench.report.topics.fault_details import event_rows, new_leader_rows, site_operation_rows
-from consensus_bench.report.topics.fault_trials import FASTEST, FaultTrials
+from consensus_bench.report.topics.fault_trials import FaultTrials
 from consensus_bench.report.topics.outage_times import phase_rows, surviving_row
 from consensus_bench.simulation.faults.kinds import Crash, MachineFault
 
@@ -38,9 +38,6 @@ def fault_trials(run: FailoverResults, fault: str) -> FaultTrials:
     """Return the trials of one of the ``faults``."""
     tested = run.definition(fault)
     trials = migrate_harms(run.trials_of(fault), partial(harms_of_operations, run, fault))
-    fastest = fastest_by_site(run, fault)
-    places = zip(trials["protocol"], trials["site"], strict=True)
-    trials = trials.assign(**{FASTEST: [fastest.get(place, 0.0) for place in places]})
 
     violated = {each.protocol for each in run.recorded.violations}
     log = run.injected[run.injected["fault"] == fault]
