@@ -58,7 +58,8 @@ class _LazyRecord(Mapping[str, Any]):
 
 def json_rows(frame: Frame) -> list[dict[str, Any]]:
     """Return each row with its index, for JSON. That has neither NaN nor infinity: they become None and "unbounded"."""
-    rows = records(frame.reset_index(allow_duplicates=True))
+    repeated = [name for name in frame.index.names if name in frame]  # a varied setting can be a score, like "trials"
+    rows = records(frame.drop(columns=repeated).reset_index(allow_duplicates=True))
     return [{name: _json_cell(cell) for name, cell in row.items()} for row in rows]
 
 
