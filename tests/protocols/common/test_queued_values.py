@@ -134,6 +134,14 @@ def test_lost_values_are_sent_again(protocol, faults):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_replica_that_lost_its_disk_is_repaired_with_large_values(seed):
+    faults = ["crash:p2@1+1,disk=lose", "partition:p1>p2@2+1", "crash:p0@10"]  # every quorum then needs p2
+    world = far_world("epaxos", 256 * KB, 0.1, faults, duration_s=15.0, seed=seed)
+    assert max(latencies_ms(world, after_s=13)) < 3000
+
+
+@pytest.mark.slow
 def test_a_replica_catches_up_from_a_snapshot_with_large_values():
     faults = ["crash:p2@1+4", "crash:p0@10"]  # every quorum then needs p2
     world = far_world("epaxos", 256 * KB, 0.1, faults, duration_s=15.0, options={"snapshot_every": 20})
