@@ -19,7 +19,7 @@ from consensus_bench.migrations.nested import Data, dotted, in_varied_tables, se
 from consensus_bench.migrations.open_choices import changed_choices, with_recorded_durations
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 
-SCENARIO_VERSION: Final = 16
+SCENARIO_VERSION: Final = 17
 
 _TODAYS_METHOD: Final = "is from an earlier release; its settings are kept, and it is measured by today's method"
 _TODAYS_COSTS: Final = "varies profiles whose costs have changed since; they get today's costs"
