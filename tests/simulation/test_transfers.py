@@ -11,6 +11,7 @@ from worlds import MS, geography
 from consensus_bench.contract import Context, Message, Snapshot
 from consensus_bench.measure.execution import run_and_check
 from consensus_bench.protocols.common.flow_control import Retention
+from consensus_bench.simulation.clock import Clock
 from consensus_bench.simulation.profiles import Profile, find_profile
 from consensus_bench.simulation.transfers import Transfers
 from consensus_bench.simulation.workload import Workload
@@ -86,9 +87,9 @@ def test_chunks_share_an_event_without_changing_any_time(profile: Profile, monke
         return [at for at, _ in pings_received(world, 1, 0)], len(events)
 
     shared_ms, shared = arrivals_and_events()
-    monkeypatch.setattr("consensus_bench.simulation.transfers._AHEAD_NS", 0)
+    monkeypatch.setattr(Clock, "peek", lambda clock: clock.now)
     single_ms, single = arrivals_and_events()
-    assert shared_ms == pytest.approx(single_ms, abs=0.001)
+    assert shared_ms == single_ms
     assert single >= 500 > 2 * shared
 
 
