@@ -27,6 +27,7 @@ from consensus_bench.folder.unplanned_study import former_points
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.measure.limits import Measurements, metrics_of
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed
+from consensus_bench.migrations.fault_units import table_with_units
 from consensus_bench.migrations.studies import former_columns
 from consensus_bench.migrations.tables import migrate_latencies, migrate_study_results
 from consensus_bench.scenario.study_grid import format_point
@@ -146,10 +147,10 @@ def read_pooled(folder: Path) -> DataFrame | None:
 
     if (folder / POOLED_FILE).exists():
         with reading_table(folder / POOLED_FILE):
-            return pd.read_parquet(folder / POOLED_FILE)
+            return table_with_units(pd.read_parquet(folder / POOLED_FILE))
     plan = _stored_plan(folder)
     table = pooled_table(plan, folder) if plan and not unfinished_runs(folder) else None
-    return None if table is None else table.to_pandas()
+    return None if table is None else table_with_units(table.to_pandas())
 
 
 def _stored_plan(folder: Path) -> RunPlan | None:
@@ -188,7 +189,8 @@ def read_results(folder: Path) -> DataFrame:
     manifest = read_manifest(folder) or {}
     if unfinished_runs(folder) and other_release(manifest):
         warn_once(f"{folder}: the study is unfinished; {how_to_finish(folder)}")
-    return migrate_study_results(migrate_latencies(results, Manifest.of(manifest).shares), manifest.get("scenario", {}))
+    results = migrate_latencies(table_with_units(results), Manifest.of(manifest).shares)
+    return migrate_study_results(results, manifest.get("scenario", {}))
 
 
 def how_to_finish(folder: Path) -> str:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from consensus_bench.migrations.defaults import FIRST_RELEASE, SECOND_RELEASE, former_options, with_former_defaults
+from consensus_bench.migrations.fault_units import data_with_units
 from consensus_bench.migrations.nested import Data, needs_topology
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
 from consensus_bench.migrations.scenarios import had_default_nemesis, with_dropping_links, without_switches
@@ -57,6 +58,7 @@ def migrate_manifest(stored: Mapping[str, Any]) -> Data:
     ``definitions`` tags each subject that the run measured otherwise than today. ``former_options`` has the values of
     the options that did not exist yet, or had another default, by shipped protocol.
     """
+    stored = data_with_units(stored)
     if stored.get("format") == 2:
         return {**stored, "format": MANIFEST_FORMAT}
     if stored.get("format") != 1:

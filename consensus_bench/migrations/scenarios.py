@@ -15,6 +15,7 @@ from consensus_bench.migrations.defaults import (
     with_former_defaults,
     with_former_responses,
 )
+from consensus_bench.migrations.fault_units import data_with_units
 from consensus_bench.migrations.nested import Data, dotted, in_varied_tables, setting_tables, varied, workload_of
 from consensus_bench.migrations.open_choices import changed_choices, with_recorded_durations
 from consensus_bench.migrations.profiles import profile_format, with_former_profiles
@@ -54,6 +55,7 @@ def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}
     if version >= SCENARIO_VERSION:
         return Migrated(data, [])
 
+    data = data_with_units(data)
     if version < 15:
         data, notes = _with_former_machines_and_defaults(data, version, manifest)
     else:

@@ -109,7 +109,7 @@ def test_the_ends_of_a_range(key, accepted, refused):
         ("crash:any {}@0", ["1", "3"], ["0", "4"]),
         ("dropping-link:B@0,rate={}", ["0.001", "1"], ["0", "1.001"]),
         ("slow-link:B@0,factor={}", ["1", "1000000"], ["0.9", "1000001"]),
-        ("slow-link:B@0,factor=2,delay={}", ["0", "3600"], ["-1ns", "3601"]),
+        ("slow-link:B@0,factor=2,delay={}", ["0", "3600s"], ["-1ns", "3601s"]),
         ("flapping:B@0,period={}", ["1ms"], ["0.9ms"]),
         ("clock-drift:B@0,ppm={}", ["-500000", "0.5", "500000"], ["0", "500001"]),
         ("corrupt-record:B@0,records={}", ["1", "1000000"], ["0", "1000001"]),

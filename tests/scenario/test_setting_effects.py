@@ -315,7 +315,7 @@ COMPARE = [
      40 + 1 + (4 + 2) + 1),
     ("slow-fsync", {"fault": "slow-fsync:B@0,factor=4,delay=3ms", "profile": {"fsync_ms": 2}}, latency, 40 + 4 * 2 + 3),
     ("lying-fsync", {"fault": "lying-fsync:B@0", "profile": {"fsync_ms": 2}}, latency, 40 + 2),
-    ("flapping", {"fault": "flapping:A>B@0,period=0.1", "heartbeat": 7}, arrivals_per_message, approx(0.5, abs=0.05)),
+    ("flapping", {"fault": "flapping:A>B@0,period=0.1s", "heartbeat": 7}, arrivals_per_message, approx(0.5, abs=0.05)),
     ("dropping-link", {"fault": "dropping-link:A>B@0,rate=0.3", "heartbeat": 5}, arrivals_per_message,
      approx(0.7, abs=0.05)),
     ("duplicating-link", {"fault": "duplicating-link:A>B@0,rate=0.3,delay=1ms", "heartbeat": 5}, arrivals_per_message,

@@ -73,7 +73,7 @@ RUNS = {
                              "fault": "crash:C@0.3+0.8,disk=lose"},
     "bad-links": {"fault": ["lossy-link:A|D@0.3+1,rate=0.2", "duplicating-link:all@0.4+0.5,delay=30ms",
                             "reordering-link:C@0.6+0.6,rate=0.3,delay=40ms", "dropping-link:any 2@1+0.5"]},
-    "cut-links": {"fault": ["flapping:leader|clients@0.3+0.7,period=0.2", "swizzle:any 3@0.9+0.6",
+    "cut-links": {"fault": ["flapping:leader|clients@0.3+0.7,period=0.2s", "swizzle:any 3@0.9+0.6",
                             "partition:minority@1.6+0.2"]},
     "lossy-crash": {**THREE, "fault": ["lossy-link:all@0.2,rate=0.15", "crash:B@0.8+0.2", "partition:C@1.3+0.3"]},
     "bad-machines": {"read_by": "lease", "fault": [

@@ -79,7 +79,7 @@ def test_a_quorum_is_healthy_once_its_replicas_and_links_have_no_fault(faults, s
 def test_the_caption_of_each_variant_of_a_fault(golden):
     variants = (
         "crash:B+1,disk=lose,connections=close crash:B,clients=true crash:B,C,clients=true crash:leader,clients=true "
-        "flapping:B,period=0.3 slow-link:B,factor=2.5 slow-cpu:B,factor=1,delay=2ms slow-fsync:B,delay=2ms "
+        "flapping:B,period=0.3s slow-link:B,factor=2.5 slow-cpu:B,factor=1,delay=2ms slow-fsync:B,delay=2ms "
         "clock-skew:B,offset=-3ms clock-drift:B,ppm=-20 corrupt-record:B,which=newest corrupt-record:B,records=2 "
         "corrupt-record:B,records=2,which=newest misdirected-write:B,detected=false hand-over:B,to=C"
     )

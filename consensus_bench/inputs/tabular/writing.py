@@ -11,6 +11,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
+from consensus_bench.migrations.fault_units import text_with_units
+
 _FORMULA: Final = re.compile(r"'*(?:[\t\r]|\s*[=+\-@\uff1d\uff0b\uff0d\uff20])")
 """Matches the start of a formula, also in full width, and after apostrophes so that escaping can be undone."""
 _NUMBER: Final = re.compile(r"[-+](?:(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?|inf)?")
@@ -43,8 +45,8 @@ def _needs_escape(text: str) -> bool:
 
 
 def open_csv(path: Path) -> io.StringIO:
-    """Open a result file for a CSV parser, with the original names."""
-    return io.StringIO(unescaped(path.read_bytes().decode("utf-8-sig")), newline="")
+    """Open a result file for a CSV parser, with the original names, and with faults as they are typed today."""
+    return io.StringIO(text_with_units(unescaped(path.read_bytes().decode("utf-8-sig"))), newline="")
 
 
 def unescaped(text: str) -> str:

@@ -4,6 +4,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from consensus_bench.measure.metrics.latency import NS_PER_S
+from consensus_bench.migrations.fault_units import table_with_units
 from consensus_bench.report.common.drawing.style import RC, literal_text
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.common.outcomes.impact import times_by_seed
@@ -106,7 +107,7 @@ class FailoverRun(FailoverReport, WithLatencies, WithDowntimes, WithIntervals):
 
         if not (self.has_operations and self.faults):
             return pd.DataFrame(), False
-        rows = pd.read_parquet(self.folder / "operations.parquet")
+        rows = table_with_units(pd.read_parquet(self.folder / "operations.parquet"))
         rows = own_operations(rows[rows["measured"] | _outlast_warmup(rows, self.recorded.scenario.warmup)]).copy()
         starts = pd.concat({fault: self.fault_starts_ms(fault) for fault in self.faults})
         start_ms = starts.reindex(pd.MultiIndex.from_frame(rows[["fault", "protocol", "seed"]].astype(str)))
