@@ -43,6 +43,7 @@ class CommandPart(msgspec.Struct, frozen=True, array_like=True, omit_defaults=Tr
     value: int
     size: int
     more_keys: tuple[int | str, ...] = ()
+    only_read: int = 0
 
     @property
     def command(self) -> Command:

@@ -42,8 +42,8 @@ class Command(Message, frozen=True, gc=False):
     (read), ``"put"`` (write ``value``) or ``"swap"`` (write ``value``, return the old one: an atomic
     read-modify-write). ``size`` is the payload in bytes, for the cost model only.
 
-    A command reads all its ``keys``, or writes them all. The store follows only ``key``, and ``more_keys`` decide the
-    command's order. No key occurs twice.
+    A get reads all its ``keys``. A put or swap writes ``key`` and its ``more_keys``, except the last ``only_read`` of
+    them, which it reads. The store follows only ``key``, and ``more_keys`` decide the order. No key occurs twice.
     """
 
     client: int
@@ -53,17 +53,38 @@ class Command(Message, frozen=True, gc=False):
     value: int = 0
     size: int = 16
     more_keys: tuple[Key, ...] = ()
+    only_read: int = 0
 
     @property
     def keys(self) -> tuple[Key, ...]:
         """All keys of the command. A protocol that orders commands by key must order them by each."""
         return (self.key, *self.more_keys)
 
+    @property
+    def write_count(self) -> int:
+        """How many of ``keys``, from the first on, the command writes."""
+        return 0 if self.kind == "get" else 1 + len(self.more_keys) - self.only_read
+
+    @property
+    def written_keys(self) -> tuple[Key, ...]:
+        """The keys that the command writes. It is safe, but slower, to order it as if it wrote all its ``keys``."""
+        return self.keys[: self.write_count]
+
+    @property
+    def read_keys(self) -> tuple[Key, ...]:
+        """The keys that the command reads and does not write."""
+        return self.keys[self.write_count :]
+
+    def writes(self, key: Key) -> bool:
+        """Whether the command writes ``key``, which must be one of its ``keys``."""
+        return self.kind != "get" and (not self.only_read or key not in self.more_keys[-self.only_read :])
+
     def __repr__(self) -> str:
         more_keys = f", more_keys={self.more_keys!r}" if self.more_keys else ""
+        only_read = f", only_read={self.only_read!r}" if self.only_read else ""
         return (
             f"Command(client={self.client!r}, sequence={self.sequence!r}, kind={self.kind!r}, key={self.key!r}, "
-            f"value={self.value!r}, size={self.size!r}{more_keys})"
+            f"value={self.value!r}, size={self.size!r}{more_keys}{only_read})"
         )
 
 
@@ -72,9 +93,12 @@ NOOP: Final = Command(client=-1, sequence=0, kind="noop", key="", size=0)
 
 
 def interferes(a: Command, b: Command) -> bool:
-    """Whether two commands conflict: they share a key and are not both reads (EPaxos, SOSP'13 section 4.1)."""
-    shares_key = not set(a.keys).isdisjoint(b.keys) if a.more_keys or b.more_keys else a.key == b.key
-    return shares_key and (a.kind != "get" or b.kind != "get") and a.kind != "noop"
+    """Whether two commands conflict: they share a key that one of them writes (EPaxos, SOSP'13 section 4.1)."""
+    if a.kind == "noop":
+        return False
+    if a.more_keys or b.more_keys:
+        return not (set(a.written_keys).isdisjoint(b.keys) and set(b.written_keys).isdisjoint(a.keys))
+    return a.key == b.key and (a.kind != "get" or b.kind != "get")
 
 
 def handler_name(message_type: type) -> str:

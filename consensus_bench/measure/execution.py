@@ -170,7 +170,8 @@ def _verified(world: World, operations: Operations, progress: Callable[[float], 
         if failure is not None:
             return failure
     if world.population.more_keys:
-        checks.append(check_real_time(world.verifier.final_commands(), as_attempted(operations), world.options))
+        order = world.verifier.final_commands()
+        checks.append(check_real_time(order, as_attempted(operations), world.options, world.verifier.writes_seen()))
     return Outcome(checks, None if any(check.verdict == "violated" for check in checks) else numbers)
 
 

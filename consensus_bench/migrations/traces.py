@@ -1,7 +1,8 @@
 """Converts a stored trace.
 
 Version 1 records only the options that were set. Version 3 adds ``cycle``, version 4 ``dropped`` and the typed values,
-version 5 the ``parts`` of a violation, version 6 replies to clients, and version 7 the ``more_keys`` of a command.
+version 5 the ``parts`` of a violation, version 6 replies to clients, version 7 the ``more_keys`` of a command, and
+version 8 its ``only_read``.
 """
 
 from collections.abc import Callable, Mapping

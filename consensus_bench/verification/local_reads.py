@@ -41,7 +41,7 @@ def check_permitted(selected: bool, replica: ReplicaId, command: Command) -> Non
 
 
 class Staleness(NamedTuple):
-    """How far behind a local read was. It is ``outdated`` if a missing write had replaced its result."""
+    """How far behind a local read was. It is ``outdated`` if its replica lacked a write of any of its keys."""
 
     lag_ns: int
     outdated: bool
@@ -59,7 +59,8 @@ class LocalReads:
         self._by_item: dict[tuple[Key, int], int] = {}
         self._latest: dict[Key, int] = {}
         self._held: list[dict[Key, int]] = [{} for _ in range(replicas)]
-        """Each replica's last write of each key. Like the three above, it holds indexes into ``_writes``."""
+        """Each replica's last write of each first key, as in its store. Like the three above, it holds indexes into
+        ``_writes``. Only ``_latest`` follows all the keys that a command writes."""
         self._complete = [0] * replicas
         """For each replica, a number of leading writes that it has all executed."""
 
@@ -80,6 +81,8 @@ class LocalReads:
             if number == len(self._writes):
                 self._writes.append((command.key, command.value, at_ns))
                 self._by_item[command.key, command.value] = self._latest[command.key] = number
+                if command.more_keys:
+                    self._latest.update(dict.fromkeys(command.written_keys, number))
             self._held[replica][command.key] = number
 
     def installed(self, replica: ReplicaId, snapshot: Snapshot) -> None:
@@ -111,4 +114,8 @@ class LocalReads:
             missing += 1
         self._complete[replica] = missing
         lag_ns = at_ns - writes[missing][2] if missing < len(writes) else 0
-        return Staleness(lag_ns, number != self._latest.get(command.key))
+        for key in command.keys:
+            latest = self._latest.get(key)
+            if latest is not None and held.get(writes[latest][0], -1) < latest:
+                return Staleness(lag_ns, True)
+        return Staleness(lag_ns, False)

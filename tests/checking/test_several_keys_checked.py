@@ -28,6 +28,21 @@ def test_schedules_catch_a_protocol_that_orders_by_the_first_key(protocol):
     assert violation_in(protocol, 1, style=Episodes) is None, "one key is enough for it"
 
 
+@pytest.mark.parametrize("protocol", [mutants.IgnoresReadKeys, slow(mutants.TakesWrittenKeysForRead)])
+def test_schedules_catch_a_protocol_that_mistakes_the_kind_of_a_key(protocol):
+    caught = next(filter(None, (violation_in(protocol, seed, style=Episodes, keys_per_command=3) for seed in range(9))))
+    assert HINT in caught.first_line
+
+
+@pytest.mark.parametrize("name", ["IgnoresReadKeys", slow("TakesWrittenKeysForRead")])
+def test_the_model_checker_catches_a_protocol_that_mistakes_the_kind_of_a_key(name, tmp_path):
+    spec = f"{mutants.__file__}:{name}"
+    write_trace(tmp_path / "found.json", explore(spec, replace(TWO_KEYS, keys_per_command=3, written_keys=2)).trace)
+    trace = read_trace(tmp_path / "found.json")
+    assert [command.only_read for command in trace.commands] == [1, 1]
+    assert rerun(trace, find_protocol(spec)).execution.violation == trace.violation
+
+
 @pytest.mark.slow
 def test_only_real_time_shows_a_recovery_that_reorders_a_further_key():
     runs = (violation_in(first_key.FirstKeySwiftRaft, seed, style=Splits, keys_per_command=3) for seed in range(100))

@@ -180,6 +180,7 @@ EXPLORE: dict[str, list[Sample]] = {
     "--proposers": [None, "1"],
     "--commands": [None, "1"],
     "--keys-per-command": [None, "2"],
+    "--written-keys": [None, "1"],
     "--reads": [None, "1"],
     "--ballots": [None, "1"],
     "--rounds": [None, "1"],
@@ -424,7 +425,7 @@ MODES = {
         "explore",
         EXPLORE | {"protocol": ["basic-paxos"], "--after": EXPLORE["--after"][1:]},
         rejects="--runs --steps --seed --jobs --replay --strict --world --order --timer --lost --set "
-        "--replicas --commands --keys-per-command --reads --first-leader --damages",
+        "--replicas --commands --keys-per-command --written-keys --reads --first-leader --damages",
     ),
     "explore-replay": Mode(
         "explore",

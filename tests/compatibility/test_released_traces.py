@@ -71,7 +71,7 @@ def test_a_new_trace_records_its_version_and_every_option(tmp_path):
     old = replayed(unpack("e1476ae", "traces/new-leader-own-value.json", tmp_path))
     write_trace(path := tmp_path / "new.json", old.execution.trace(old.trace.protocol, {}, old.execution.violation))
     data = json.loads(path.read_bytes())
-    assert (data["version"], data["options"]["pre_vote"], data["options"]["retry_ms"]) == (7, False, 800)
+    assert (data["version"], data["options"]["pre_vote"], data["options"]["retry_ms"]) == (8, False, 800)
     assert {*data["options"]} == {*find_protocol("multi-paxos").options_type.__struct_fields__}
     assert replayed(path).divergence == ""
 
@@ -124,7 +124,7 @@ BAD = {
     "empty": " \n",
     "nested": "[" * 5000 + "]" * 5000,
     "64 levels": '{"options": {"a": ' + "[" * 300 + "]" * 300 + "}}",
-    "version=8": '{"version": 8, "new": 1}',
+    "version=9": '{"version": 9, "new": 1}',
     "not a trace": "[]",
 }
 

@@ -15,8 +15,8 @@ class Carrier(Message, frozen=True):
     batch: tuple[Command, ...] = ()
 
 
-def command(kind, first, *others):
-    return Command(0, 1, kind, first, 7, more_keys=others)
+def command(kind, first, *others, reads=()):
+    return Command(0, 1, kind, first, 7, more_keys=(*others, *reads), only_read=len(reads))
 
 
 @pytest.mark.parametrize(
@@ -29,10 +29,22 @@ def command(kind, first, *others):
         (command("put", "x", "y"), command("put", "z", "w"), False),
         (command("put", 1, 2), command("put", "1", "2"), False),
         (command("put", "x", "y"), NOOP, False),
+        (command("put", "x", reads="z"), command("put", "y", reads="z"), False),
+        (command("put", "x", reads="z"), command("get", "z"), False),
+        (command("put", "x", reads="z"), command("put", "z"), True),
+        (command("put", "x", reads="z"), command("put", "y", "z", reads="w"), True),
+        (command("put", "x", "y", reads="z"), command("get", "y"), True),
     ],
 )
 def test_commands_conflict_if_they_share_a_key_that_either_writes(a, b, expected):
     assert interferes(a, b) == interferes(b, a) == expected
+
+
+def test_a_command_tells_its_written_keys_from_the_others():
+    mixed, read = command("put", "w", "x", reads="yz"), command("get", "x", "y")
+    assert (mixed.written_keys, mixed.read_keys) == (("w", "x"), ("y", "z"))
+    assert (read.written_keys, read.read_keys) == ((), ("x", "y"))
+    assert [mixed.writes(key) for key in mixed.keys] == [True, True, False, False]
 
 
 def test_each_further_key_costs_its_bytes():
@@ -43,7 +55,7 @@ def test_each_further_key_costs_its_bytes():
 
 
 def test_all_keys_are_stored_sent_and_shown():
-    several = command("swap", "x", "y", 3)
+    several = command("swap", "x", "y", 3, reads="z")
     assert Codec().decode(Codec().encode(Carrier(several))) == Carrier(several)
 
     class Found(Explained, frozen=True):
@@ -51,4 +63,4 @@ def test_all_keys_are_stored_sent_and_shown():
 
     stored = msgspec.json.decode(msgspec.json.encode(Found(explain("{} fails", several))), type=Found)
     assert stored.parts[0].command == several
-    assert show_detail(stored.explanation) == show_detail(f"{several} fails") == "swap x,y,3=7 fails"
+    assert show_detail(stored.explanation) == show_detail(f"{several} fails") == "swap x,y,3=7 (reads z) fails"

@@ -956,7 +956,7 @@ class RepliesForFirstKeyOnly(QuorumReads):
 
 
 def first_key_only(command: Command) -> Command:
-    return structs.replace(command, more_keys=())
+    return structs.replace(command, more_keys=(), only_read=0)
 
 
 class IndexOfFirstKeys(ConflictIndex):
@@ -995,6 +995,57 @@ class WaitsOnFirstKeyOnly(Mutant):
     graph_type = _GraphOfFirstKeys
 
 
+class _IndexOfWrittenKeys(ConflictIndex):
+    __slots__ = ()
+
+    def conflicts(self, command: Command) -> Dependencies:
+        return super().conflicts(without_read_keys(command))
+
+    def add(self, instance_id: InstanceId, command: Command, seq: int) -> None:
+        super().add(instance_id, without_read_keys(command), seq)
+
+
+def without_read_keys(command: Command) -> Command:
+    more_keys = command.more_keys[: len(command.more_keys) - command.only_read]
+    return structs.replace(command, more_keys=more_keys, only_read=0)
+
+
+class IgnoresReadKeys(Mutant):
+    """Finds the dependencies of a write without the keys that it only reads."""
+
+    __slots__ = ()
+    killed_by = KEYS + "test_schedules_catch_a_protocol_that_mistakes_the_kind_of_a_key"
+
+    def __init__(self, me: int, cluster: Cluster, options: EPaxosOptions) -> None:
+        super().__init__(me, cluster, options)
+        self.index = _IndexOfWrittenKeys(cluster.size, self.index.counts_sequence)
+
+
+class _IndexOfOneWrittenKey(ConflictIndex):
+    __slots__ = ()
+
+    def conflicts(self, command: Command) -> Dependencies:
+        return super().conflicts(writing_one_key(command))
+
+    def add(self, instance_id: InstanceId, command: Command, seq: int) -> None:
+        super().add(instance_id, writing_one_key(command), seq)
+
+
+def writing_one_key(command: Command) -> Command:
+    return structs.replace(command, only_read=len(command.more_keys)) if command.only_read else command
+
+
+class TakesWrittenKeysForRead(Mutant):
+    """If a write reads any key, finds its dependencies as if it only read all its further keys."""
+
+    __slots__ = ()
+    killed_by = KEYS + "test_schedules_catch_a_protocol_that_mistakes_the_kind_of_a_key"
+
+    def __init__(self, me: int, cluster: Cluster, options: EPaxosOptions) -> None:
+        super().__init__(me, cluster, options)
+        self.index = _IndexOfOneWrittenKey(cluster.size, self.index.counts_sequence)
+
+
 MUTANTS: tuple[type[Mutant], ...] = (
     ServesSwapsLocally, JoinsQueryInFlight, RepliesForFirstKeyOnly,
     AcceptsBelowItsPromise, SingleBallot, RecoveryIgnoresAcceptedValues, JoinsBallotBelowItsPromise,
@@ -1013,7 +1064,7 @@ MUTANTS: tuple[type[Mutant], ...] = (
     IgnoresUnknownDependencies, IgnoresHigherSeqDependencies, OrdersSameLeaderBySeq, IgnoresUncommittedDependencies,
     OmitsQueuedDependencies, ReportsProgressBeforeFsync, ReportsFenceAsVote, RejoinsBeforeFsync, InstallsStaleSnapshot,
     IgnoresDependenciesOfConflicts, ForgetsCompactedPrefix, PromisesDuringRepair, ConflictsOnFirstKeyOnly,
-    WaitsOnFirstKeyOnly,
+    WaitsOnFirstKeyOnly, IgnoresReadKeys, TakesWrittenKeysForRead,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

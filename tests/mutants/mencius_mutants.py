@@ -357,8 +357,8 @@ class ReadOvertakesAWrite(_Mutant):
 
     __slots__ = ()
 
-    def _is_read(self, slot: int) -> bool:
-        return slot not in self.chosen or super()._is_read(slot)
+    def _is_read(self, lane: Key | None, slot: int) -> bool:
+        return slot not in self.chosen or super()._is_read(lane, slot)
 
 
 class WriteOvertakesARead(_Mutant):
@@ -366,8 +366,8 @@ class WriteOvertakesARead(_Mutant):
 
     __slots__ = ()
 
-    def _is_read(self, slot: int) -> bool:
-        return slot in self.chosen or super()._is_read(slot)
+    def _is_read(self, lane: Key | None, slot: int) -> bool:
+        return slot in self.chosen or super()._is_read(lane, slot)
 
 
 class ExecutesARetryAgain(_Mutant):

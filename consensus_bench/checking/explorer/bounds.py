@@ -29,6 +29,9 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     keys_per_command: Annotated[int, Setting(
         "Give each command this many keys. With one, all share it. With more, each shares only its last key with the "
         "next command.", "COUNT", "Load", least=1, most=MAX_KEYS)] = 1
+    written_keys: Annotated[int | None, Setting(
+        "Let a write change only this many of its keys, and read the others. The next command then writes the last key "
+        "that it reads.", "COUNT", "Load", least=1, default_text="all")] = None
     reads: Annotated[int, Setting("Set how many of the commands are reads.", "COUNT", "Load", least=0)] = 0
     """The other commands are swaps: writes that return the previous value, which reveals the execution order."""
     requests: Annotated[Literal["spread", "anywhere"], Setting(
@@ -75,6 +78,8 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
             raise ConfigError(f"--proposers {self.proposers}: there are only {self.replicas} replicas")
         if self.reads > self.commands:
             raise ConfigError(f"--reads {self.reads}: there are only {self.commands} commands")
+        if (self.written_keys or 1) > self.keys_per_command:
+            raise ConfigError(f"--written-keys {self.written_keys}: --keys-per-command is only {self.keys_per_command}")
         if self.first_leader is not None and not 0 <= self.first_leader < self.replicas:
             raise ConfigError(f"--first-leader {self.first_leader}: replicas are numbered 0 to {self.replicas - 1}")
 
@@ -85,15 +90,24 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         for number in range(self.commands):
             kind, value = ("swap", number + 1) if number < writes else ("get", 0)
             key, *more_keys = self._keys_of(number)
-            commands.append(Command(number, 1, kind, key, value, more_keys=tuple(more_keys)))
+            only_read = 0 if kind == "get" else self.read_keys
+            commands.append(Command(number, 1, kind, key, value, more_keys=tuple(more_keys), only_read=only_read))
         return tuple(commands)
+
+    @property
+    def read_keys(self) -> int:
+        """The number of keys that a write only reads."""
+        return 0 if self.written_keys is None else self.keys_per_command - self.written_keys
 
     def _keys_of(self, number: int) -> list[str]:
         """Several keys chain the commands: neighbours conflict although their first keys differ, and no others do."""
         if self.keys_per_command == 1:
             return [KEY]
         first = number * (self.keys_per_command - 1)
-        return [f"{KEY}{first + offset}" for offset in range(self.keys_per_command)]
+        keys = [f"{KEY}{first + offset}" for offset in range(self.keys_per_command)]
+        if self.read_keys:  # the link is the last written key, which a wrong count would take for a read
+            keys.insert(self.keys_per_command - self.read_keys - 1, keys.pop(0))
+        return keys
 
     def may_submit(self, proposer: int, command: int) -> bool:
         """Whether command number ``command`` may be sent to ``proposer``."""

@@ -342,7 +342,8 @@ class Execution(Observer):
         if not self._has_several_keys or self._effects.keys().isdisjoint(("committed", "executed", "answered")):
             return
         operations = attempted(self._commands, self._invoked, self._responses)
-        check = check_real_time(self.world.verifier.final_commands(), operations, self._options)
+        verifier = self.world.verifier
+        check = check_real_time(verifier.final_commands(), operations, self._options, verifier.writes_seen())
         if check.verdict == "violated":
             raise PropertyViolated(check.property, check.explanation)
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.checking.harness.trace import Envelope, TraceStep
-from consensus_bench.contract import CORRUPT, LOST, Command, View
+from consensus_bench.contract import CORRUPT, LOST, Command, Key, View
 from consensus_bench.contract.state import freeze
 from consensus_bench.contract.text import CommandPart, Part, ReplicaPart, parts_of
 
@@ -22,7 +22,7 @@ FENCE: Final = 1 << 32
 _COMMAND: Final = re.compile(
     r"Command\(client=(-?\d{1,30}), sequence=(\d{1,30}), kind='(\w+)', "
     r"""key=(-?\d{1,30}|'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"), value=(-?\d{1,30}), size=(\d{1,30})"""
-    r"(?:, more_keys=(\([^()]{1,1000}\)))?\)"
+    r"(?:, more_keys=(\([^()]{1,1000}\)))?(?:, only_read=(\d{1,30}))?\)"
 )
 
 
@@ -49,18 +49,24 @@ def show(value: Any) -> str:
 def show_command(command: Command) -> str:
     """Format a command as ``swap x=1``, ``get x`` or ``noop``, followed by a no-op's payload if it has one.
 
-    Several keys are separated by commas: ``swap x,y=1``.
+    Several keys are separated by commas, and those that a write only reads come last: ``swap x,y=1 (reads z)``.
     """
     if command.kind == "noop":
         return f"noop: {command.key}" if command.key else "noop"
     if command.kind == "get":
-        return f"get {show_keys(command)}"
-    return f"{command.kind} {show_keys(command)}={command.value}"
+        return f"get {show_keys(command.keys)}"
+    return f"{command.kind} {show_write(command)}"
 
 
-def show_keys(command: Command) -> str:
-    """Format the keys of a command as ``x`` or ``x,y``."""
-    return ",".join(map(str, command.keys))
+def show_write(command: Command) -> str:
+    """Format what a put or swap does, as ``x=1`` or ``x,y=1 (reads z)``."""
+    reads = f" (reads {show_keys(command.read_keys)})" if command.only_read else ""
+    return f"{show_keys(command.written_keys)}={command.value}{reads}"
+
+
+def show_keys(keys: Iterable[Key]) -> str:
+    """Format keys as ``x`` or ``x,y``."""
+    return ",".join(map(str, keys))
 
 
 def show_detail(
@@ -90,10 +96,12 @@ def _find_commands(text: str) -> list[Part]:
     parts: list[Part] = []
     end = 0
     for found in _COMMAND.finditer(text):
-        client, sequence, kind, key, value, size, more = found.groups()
+        client, sequence, kind, key, value, size, more, only_read = found.groups()
         with suppress(SyntaxError, TypeError, ValueError):  # a key is no literal
             first, others = literal_eval(key), tuple(literal_eval(more or "()"))
-            command = CommandPart(int(client), int(sequence), kind, first, int(value), int(size), others)
+            command = CommandPart(
+                int(client), int(sequence), kind, first, int(value), int(size), others, int(only_read or 0)
+            )
             parts += [text[end : found.start()], command]
             end = found.end()
     return [*parts, text[end:]]

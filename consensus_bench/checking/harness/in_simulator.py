@@ -292,7 +292,7 @@ class ScriptedWorld(World):
         check = check_acknowledged(self.verifier.final_writes(), operations)
         if self.protocol.counts_replies and check.verdict == "violated":
             self.found(check.property, check.explanation)
-        check = check_real_time(self.verifier.final_commands(), operations, self.options)
+        check = check_real_time(self.verifier.final_commands(), operations, self.options, self.verifier.writes_seen())
         if has_several_keys(self.trace.commands) and check.verdict == "violated":
             self.found(check.property, check.explanation)
         return self.violation

@@ -40,7 +40,7 @@ class Server:
     def become_visible(self, me: ReplicaId, effect: Effect, verifier: Verifier) -> Any:
         """Apply a commit, execution, read, response or snapshot effect.
 
-        The effect is reported to the verifier, unless it is a read or the response to a get whose result is cached.
+        The effect is reported to the verifier, unless it is the response to a get whose result is cached.
 
         For a response, returns the value that the client receives. For ``TAKE_SNAPSHOT``, returns the snapshot.
         """
@@ -53,6 +53,7 @@ class Server:
             verifier.executed(me, a)
             self.results[a.client, a.sequence] = apply(self.store, a)
         elif tag == READ:
+            verifier.read(me, a)
             self.results[a.client, a.sequence] = self.store.get(a.key)
         elif tag == ANSWER:
             return self._response(me, a, verifier)

@@ -12,6 +12,7 @@ from consensus_bench.checking.harness.formatting import (
     show_instances,
     show_keys,
     show_round,
+    show_write,
 )
 from consensus_bench.checking.harness.trace import AdminCommand, Envelope, Trace, TraceStep, from_data
 from consensus_bench.checking.harness.trace_state import (
@@ -212,8 +213,8 @@ def command_label(command: Command) -> str:
     if command.kind == "noop":
         return "no-op"
     if command.kind == "get":
-        return f"get {show_keys(command)}"
-    return f"{show_keys(command)}={command.value}"
+        return f"get {show_keys(command.keys)}"
+    return show_write(command)
 
 
 def timer_label(name: Any) -> str:

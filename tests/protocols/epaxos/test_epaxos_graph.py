@@ -34,7 +34,8 @@ class RandomLog:
                 kind = draw(st.sampled_from(["get", "put", "swap"]))
                 names = st.sampled_from("abcdef"[: 2 * most_keys])
                 key, *more_keys = draw(st.lists(names, min_size=1, max_size=most_keys, unique=True))
-                command = Command(client, 1, kind, key, client, more_keys=tuple(more_keys))
+                only_read = 0 if kind == "get" else draw(st.integers(0, len(more_keys)))
+                command = Command(client, 1, kind, key, client, more_keys=tuple(more_keys), only_read=only_read)
                 earlier = index.conflicts(command)
                 index.add((row, number), command, 0)  # the leader knows it even if it becomes a no-op
                 if draw(st.integers(0, 5)) == 0:
