@@ -26,8 +26,12 @@ from consensus_bench.report.document.origin import ORIGIN_STYLE, UNKNOWN_ORIGIN,
 if TYPE_CHECKING:
     from jinja2 import Template
 
+FOR_PHONES: Final = "-narrow"
+"""Follows the name of a wide figure to name another drawing of it, which a phone shows in its place."""
 _FLAG: Final = re.compile(r"(?<![\w-])--[a-z][a-z-]{0,30}")
 """A command-line flag, which a browser would otherwise wrap after any of its hyphens."""
+_WITHIN_NAME: Final = re.compile(r"(?<=[a-z][_.])(?=[a-z])")
+"""Where a setting's name, such as "profile.fsync_ms", may wrap."""
 _BEFORE_UNIT: Final = re.compile(r"(?:(?<=\d)|(?<=\dk)) (?=%|(?:[mµ]?s|ops/s|[KM]B|km)\b)")
 
 
@@ -74,9 +78,13 @@ def load_template(name: str, *packages: str) -> Template:
     def whole_flags(text: str) -> Markup:
         return Markup(_FLAG.sub(r'<span class="s">\g<0></span>', str(escape(text))))
 
+    def breakable(name: str) -> Markup:
+        return Markup(_WITHIN_NAME.sub("<wbr>", str(escape(name))))
+
     loader = ChoiceLoader([PackageLoader(package) for package in ("consensus_bench.report", *packages)])
     environment = Environment(loader=loader, autoescape=True, trim_blocks=True, lstrip_blocks=True)
     environment.filters["whole_flags"] = whole_flags
+    environment.filters["breakable"] = breakable
     environment.filters["whole_units"] = partial(_BEFORE_UNIT.sub, "\N{NO-BREAK SPACE}")
     environment.filters["by_type"] = _by_type
     environment.globals["origin_style"] = Markup(ORIGIN_STYLE)
@@ -88,7 +96,8 @@ def _rendered(template: str, drawn: Mapping[str, str], **data: Any) -> str:
 
     pictures = {name: Markup(_inline_svg(svg, name)) for name, svg in drawn.items()}
     panels = {name for name, svg in drawn.items() if _inches(svg) < NARROW_INCHES}
-    return load_template(template).render(pictures=pictures, panels=panels, **data)
+    narrow = {name: pictures[name + FOR_PHONES] for name in drawn if name + FOR_PHONES in drawn}
+    return load_template(template).render(pictures=pictures, panels=panels, narrow=narrow, **data)
 
 
 def _inches(svg: str) -> float:

@@ -3,6 +3,7 @@
 import math
 from typing import Any
 
+from consensus_bench.report.common.drawing.bar_labels import Bar, label_bars, name_lanes
 from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.drawing.colours import Looks
 from consensus_bench.report.document.table import with_unit
@@ -23,7 +24,9 @@ def catch_up_lanes(axes: Any, run: FailoverResults, fault: str) -> None:
     """Draw a bar per protocol, from the replica's return for the median time."""
     row = catch_up_row(fault_trials(run, fault), ["p50"])
     start = run.definition(fault).time_ns("duration") / 1e9
-    low, high = axes.get_xlim()
+    _, high = axes.get_xlim()
+    axes.set_title("Replica", loc="left", fontsize="medium", pad=2)
+    name_lanes(axes, [*map(display_name, row.cells)])
     for lane, (protocol, (median,)) in enumerate(row.cells.items()):
         end = high if math.isinf(median.value) else start + median.value / 1000
         colour = Looks(run.protocols).colour(protocol)
@@ -35,11 +38,4 @@ def catch_up_lanes(axes: Any, run: FailoverResults, fault: str) -> None:
 
         time = with_unit(row.measures[0], median)
         text = "never catches up" if math.isinf(median.value) else f"catches up in {time}"
-        is_late = start > (low + high) / 2
-        side = "right" if is_late else "left"
-        axes.text(
-            min(end, high) if is_late else start, lane, f" {text} ", ha=side, va="center", fontsize=8, clip_on=True
-        )
-    axes.set_yticks(range(len(row.cells)), [f"{display_name(name)} replica" for name in row.cells])
-    axes.set_ylim(len(row.cells) - 0.4, -0.6)
-    axes.grid(axis="y", visible=False)
+        label_bars(axes, lane, [Bar(start, end, text)])

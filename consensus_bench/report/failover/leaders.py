@@ -3,9 +3,9 @@
 from typing import Any
 
 from consensus_bench.folder.latency_tables import ALL
+from consensus_bench.report.common.drawing.bar_labels import Bar, label_bars, name_lanes
 from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.drawing.colours import Looks
-from consensus_bench.report.common.outcomes.faults import CHARACTER_INCHES
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.frames import Frame, records, split_by
@@ -30,22 +30,17 @@ def leader_lanes(axes: Any, run: FailoverResults, terms: Frame) -> None:
     protocols = [name for name in run.protocols if name in {*terms["protocol"]}]
     looks = Looks(run.recorded.sites)
     low, high = axes.get_xlim()
-    characters_per_s = 0.8 * axes.figure.get_figwidth() / CHARACTER_INCHES / (high - low)
-    for term in records(terms):
-        start, end = max(term["time_s"], low), min(term["until_s"], high)
-        if start >= end:
-            continue
-        lane = protocols.index(term["protocol"])
-        city = run.places.city(term["site"])
-        style = {"color": looks.colour(term["site"]), "alpha": 0.4, "edgecolor": "white"}
-        axes.barh(lane, end - start, left=start, height=0.7, **style)
-        mark = Mark(end, lane, x_start=start, row=display_name(term["protocol"]))
-        state(axes, Series(f"{city} leads", style["color"], [mark], pick="row"))
-
-        room = int((end - start) * characters_per_s)
-        if room > 2:
-            name = city if len(city) <= room else f"{city[: room - 1]}…"
-            axes.text((start + end) / 2, lane, name, ha="center", va="center", fontsize=8, clip_on=True)
-    axes.set_yticks(range(len(protocols)), [f"{display_name(name)} leader" for name in protocols])
-    axes.set_ylim(len(protocols) - 0.4, -0.6)
-    axes.grid(axis="y", visible=False)
+    axes.set_title("Leader", loc="left", fontsize="medium", pad=2)
+    name_lanes(axes, [*map(display_name, protocols)])
+    for lane, protocol in enumerate(protocols):
+        bars = []
+        for term in records(terms[terms["protocol"] == protocol]):
+            bar = Bar(max(term["time_s"], low), min(term["until_s"], high), run.places.city(term["site"]))
+            if bar.start >= bar.end:
+                continue
+            style = {"color": looks.colour(term["site"]), "alpha": 0.4, "edgecolor": "white"}
+            axes.barh(lane, bar.end - bar.start, left=bar.start, height=0.7, **style)
+            mark = Mark(bar.end, lane, x_start=bar.start, row=display_name(protocol))
+            state(axes, Series(f"{bar.label} leads", style["color"], [mark], pick="row"))
+            bars.append(bar)
+        label_bars(axes, lane, sorted(bars), only_inside=True)  # a name in a gap would deny that nobody leads

@@ -11,7 +11,7 @@ from consensus_bench.report.common.drawing.chart_data import curve, stairs
 from consensus_bench.report.common.drawing.style import PANEL, drawing, save
 from consensus_bench.report.document import blocks
 from consensus_bench.report.document.blocks import Part, Table, Text
-from consensus_bench.report.document.html import page_html
+from consensus_bench.report.document.html import FOR_PHONES, page_html
 from tools.live_browser import BROWSER, opened_tab
 
 pytestmark = [
@@ -55,13 +55,22 @@ def address(tmp_path_factory):
     sites = Table(
         "", ["site", "Multi-Paxos", "Raft", "EPaxos"], [["Northern Virginia", *["283 / 289"] * 3]], pairs=True
     )
+    columns = ["rate", "read_percent", "Multi-Paxos", "Raft", "EPaxos", "Best"]
+    line = ["100", "50", *["164 / ~285"] * 3, "trade-off"]
+    study = Table("", columns, [line], 2, pairs=True)
+    larger_study = Table("", [*columns[:2], *columns], [[*line[:2], *line]], 4, pairs=True)
     parts = [
+        Part("study", "Study", [study]),
+        Part("larger", "Larger study", [larger_study]),
+        Part("twice", "Failover", [blocks.Figure("twice")]),
         Part("by-site", "Sites", [sites]),
         Part("sites", "Latency", [*map(blocks.Figure, panels)]),
         Part("wide", "Timeline", [blocks.Figure("steps"), *[Text("text")] * 30]),
         Part("folded", "Settings", [Text("text")] * 40, is_folded=True),
     ]
-    (page := folder / "page.html").write_text(page_html("Page", parts, panels | {"steps": steps(folder)}), "utf-8")
+    wide = dict.fromkeys(["steps", "twice"], steps(folder))
+    drawn = panels | wide | {"twice" + FOR_PHONES: panels["a"]}
+    (page := folder / "page.html").write_text(page_html("Page", parts, drawn), "utf-8")
     return page.as_uri()
 
 
@@ -94,6 +103,21 @@ def test_a_finger_scrolls_a_wide_chart(tab, address):
     tab.load(address, 390)
     tab.swipe_left("#wide svg")
     assert tab.value("document.querySelector('#wide figure').scrollLeft") > 50
+
+
+@pytest.mark.parametrize(("width", "shape"), [(1280, 10 / 3), (390, 4 / 3.2)])
+def test_a_figure_with_two_drawings_shows_one_of_them_whole(tab, address, width, shape):
+    tab.load(address, width)
+    [shown] = [box for box in tab.value(BOXES % "#twice svg") if box["height"]]
+    assert shown["right"] <= width and shown["width"] / shown["height"] == pytest.approx(shape, rel=0.01)
+
+
+@pytest.mark.parametrize(("table", "scrolls"), [("#study", False), ("#larger", True)])
+def test_a_phone_shows_a_studys_verdicts(tab, address, table, scrolls):
+    tab.load(address, 390)
+    [frame], [verdict], [whole] = (tab.value(BOXES % f"{table} {each}") for each in (".wide", "td.best", "table"))
+    assert verdict["right"] <= frame["right"] + 1
+    assert (whole["width"] > frame["width"] + 1) == scrolls
 
 
 def test_on_a_phone_the_gap_between_cells_is_wider_than_two_spaces(tab, address):

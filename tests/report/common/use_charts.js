@@ -13,7 +13,7 @@ function readTip(tip) {
 
 // The page prefixes each id in a figure with the figure's name.
 function figureName(svg) {
-  return svg.querySelector("[id$='-figure_1']").id.replace("-figure_1", "");
+  return svg.querySelector("[id$='-figure_1']").id.replace(/(-narrow)?-figure_1/, "");
 }
 
 function checkChart(window, svg, expect) {
@@ -67,7 +67,7 @@ function checkPage(window) {
     expect(!isOpening, `the link ${link.text} leads to the charts above its tables`);
   }
   for (const details of page.querySelectorAll("details:has(svg.chart)")) details.open = true;
-  const charts = [...page.querySelectorAll("svg.chart")].map((svg) => checkChart(window, svg, expect));
+  const charts = [...page.querySelectorAll("svg.chart")].filter((svg) => svg.clientHeight).map((svg) => checkChart(window, svg, expect));
   expect(page.documentElement.scrollWidth <= window.innerWidth, "scrolls sideways");
   expect(!page.querySelector("img, u"), "has injected markup");
   const figures = [...page.querySelectorAll("figure > svg")].map(figureName);

@@ -1,5 +1,6 @@
 """The timeline of a failover report shows outages and latency as the stored operations have them."""
 
+import re
 import shutil
 from pathlib import Path
 
@@ -9,10 +10,10 @@ import pytest
 from matplotlib.figure import Figure
 
 from consensus_bench.experiments.failover.run import run_failover
-from consensus_bench.report.common.drawing.chart_data import chart_data
+from consensus_bench.report.common.drawing.chart_data import chart_data, stated
 from consensus_bench.report.failover import timeline
 from consensus_bench.report.failover.charts import draw_timeline, throughput, throughput_lanes, timeline_table
-from consensus_bench.report.failover.sections import FailoverReport
+from consensus_bench.report.failover.sections import FailoverReport, write_failover_report
 from consensus_bench.report.failover.timeline import timeline_of
 from consensus_bench.scenario.failover import prepare_failover
 
@@ -138,6 +139,40 @@ def test_clients_that_respond_in_lockstep_show_no_outage():
 def test_an_outage_stands_out_from_a_much_lower_throughput_afterwards():
     found = binned([[*np.arange(-1.9995, 0, 0.001), *np.arange(0.51, 8, 0.025)]], raft=8)
     assert mean_ops(found) == pytest.approx([1000] * 40 + [0] * 10 + [40] * 150)
+
+
+def test_one_early_trial_does_not_show_the_recovery_of_all():
+    times_s = np.arange(-1.995, 8, 0.01)
+    trials = [times_s[(times_s < 0) | (times_s > end_s)] for end_s in (1.4, 2, 2, 2, 2)]
+    assert mean_ops(binned(trials, width_s=0.2, raft=8)) == pytest.approx([100] * 10 + [0] * 7 + [20] * 3 + [100] * 30)
+
+
+def test_a_tooltip_names_the_period_of_its_mean(paused):
+    arrivals_s = np.random.default_rng(1).uniform(-2, 8, (2, 1000))
+    axes = Figure().subplots()
+    throughput(axes, paused, binned(arrivals_s, raft=8))
+    [series] = stated(axes)
+    means = {mark.heading: mark.y for mark in series.marks}
+    assert 1 < len(means) < len(series.marks) / 10
+    for heading, ops in means.items():
+        start_s, end_s = map(float, heading.split(" to "))
+        assert ops == pytest.approx(((start_s < arrivals_s) & (arrivals_s < end_s)).sum() / 2 / (end_s - start_s))
+
+
+@pytest.mark.slow
+def test_the_offered_load_looks_like_no_protocols_throughput(paused) -> None:
+    goodput, offered = stated(draw_timeline(paused, "pause:all").axes[0])
+    assert offered.artists[-1].get_linewidth() > 2 * goodput.artists[-1].get_linewidth()
+    assert [mark.heading for mark in offered.marks] == [mark.heading for mark in goodput.marks]
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_a_page_has_the_whole_timeline_at_a_phones_width(paused, tmp_path) -> None:
+    page = write_failover_report(paused.folder, tmp_path).read_text(encoding="utf-8")
+    [figure] = re.findall(r'<figure class="twice">.*?</figure>', page, re.DOTALL)
+    assert re.findall(r'viewBox="0 0 (\d+)', figure) == ["720", "288"]
+    assert [path.name for path in tmp_path.glob("figures/timeline*.svg")] == ["timeline-1.svg"]
 
 
 def test_a_line_ends_with_its_trials_and_no_burst_sets_the_axis(paused):

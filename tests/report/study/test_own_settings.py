@@ -2,6 +2,7 @@
 
 import json
 import math
+import re
 from itertools import product
 
 import pandas as pd
@@ -93,3 +94,18 @@ def test_crashed_clients_have_no_downtime_and_faults_keep_their_name(tmp_path, m
 def test_a_varied_bandwidth_is_named_as_the_limit(tmp_path):
     study = simulated(tmp_path, kind="throughput", size=65536, vary={"profile.bandwidth_mbps": [50, 100]})
     assert [row[1] for row in study.findings()[1].rows if "limited" in row[0]] == ["network"] * 2
+
+
+@pytest.mark.parametrize(
+    ("points", "settings", "stated"),
+    [
+        ([{"rate": 50}, {"rate": 100}], {"workload": "zipf"}, ["0.99"]),
+        ([{"rate": 50}, {"rate": 100}], {"workload": {"preset": "zipf", "zipf_constant": 0.5}}, ["0.5"]),
+        ([{"workload": "zipf"}, {"workload": "uniform"}], {}, ["0.99"]),
+        ([{"zipf_constant": 0.5}, {"zipf_constant": 0.99}], {"workload": "zipf"}, []),
+        ([{"rate": 50}, {"rate": 100}], {"workload": "uniform"}, []),
+    ],
+)
+def test_the_skew_is_stated_unless_the_table_has_it(tmp_path, points, settings, stated):
+    study = made_up(tmp_path, points, [{}, {}], **settings)
+    assert re.findall(r"Zipfian constant (\d\.\d+)", " ".join(study.setup_lines())) == stated

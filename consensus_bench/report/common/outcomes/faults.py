@@ -1,10 +1,12 @@
 """Draws injected faults on a timeline, and describes their outcomes."""
 
 from functools import partial
+from itertools import pairwise
 from typing import Any, Final
 
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.measure.metrics.latency import rounded
+from consensus_bench.report.common.drawing.bar_labels import Bar, label_bars, name_lanes
 from consensus_bench.report.common.drawing.chart_data import Mark, Series, state
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import named_target
@@ -18,7 +20,6 @@ from consensus_bench.simulation.faults.parsing import fault_line, parse_fault
 
 FAULT: Final = "#B22222"
 MAX_LABELS: Final = 10
-CHARACTER_INCHES: Final = 0.065
 SHORTEST_SHARE: Final = 0.004
 """The minimum width of a fault's bar as a share of the axis, so that instantaneous faults are visible."""
 
@@ -36,8 +37,9 @@ def occurrences(faults: Frame) -> Frame:
 
 
 def with_cities(faults: Frame, places: Places, with_codes: bool = False) -> Frame:
-    """Return the rows of ``faults.csv`` with cities as their targets."""
-    rename = partial(named_target, named=places.with_code if with_codes else places.city)
+    """Return the rows of ``faults.csv`` with cities as their targets, and a space after each comma between them."""
+    city = places.with_code if with_codes else places.city
+    rename = partial(named_target, named=lambda word: ", " if word == "," else city(word))
     return faults.assign(target=faults["target"].map(rename, na_action="ignore")) if len(faults) else faults
 
 
@@ -70,30 +72,13 @@ def lanes(axes: Any, faults: Frame) -> None:
         axes.barh(lane, width, left=row["start_ms"] / 1e3, height=0.6, color=FAULT, alpha=alpha)
         mark = Mark(row["end_ms"] / 1e3, lane, x_start=row["start_ms"] / 1e3, row=row["kind"])
         state(axes, Series(str(row["target"]), FAULT, [mark], pick="row"))
-    inches = axes.figure.get_figwidth() - 0.4 - CHARACTER_INCHES * max([6, *map(len, kinds)])
+    name_lanes(axes, kinds)
     if len(rows) <= MAX_LABELS:
         for lane, kind in enumerate(kinds):
-            _label_lane(axes, lane, rows[rows["kind"] == kind], inches)
-    axes.set_yticks(range(len(kinds)), kinds)
-    axes.set_ylim(len(kinds) - 0.4, -0.6)
-    axes.grid(axis="y", visible=False)
-
-
-def _label_lane(axes: Any, lane: int, rows: Frame, inches: float) -> None:
-    """Label a lane's bars, unless the labels would overlap. ``inches`` is the estimated width of the axes.
-
-    A label that would cross the right edge ends there instead, and one that is longer than the lane is shortened.
-    """
-    low, high = axes.get_xlim()
-    most = int(inches / CHARACTER_INCHES)
-    labels = rows["target"].map(lambda target: target if len(target) <= most else f"{target[: most - 1]}…")
-    widths = labels.str.len() / most * (high - low)
-    gap = 0.004 * (high - low)
-    starts = (rows["start_ms"] / 1e3).clip(upper=high - widths)
-    if not (-starts.diff(-1) < widths).any():
-        for label, start, is_moved in zip(labels, starts, starts < rows["start_ms"] / 1e3, strict=True):
-            x, side = (high - gap, "right") if is_moved else (start + gap, "left")
-            axes.text(x, lane, label, ha=side, va="center", fontsize=8, clip_on=True)
+            own = records(rows[rows["kind"] == kind])
+            bars = [Bar(row["start_ms"] / 1e3, row["end_ms"] / 1e3, row["target"]) for row in own]
+            if all(one.start < other.start for one, other in pairwise(bars)):  # else a label would seem to name both
+                label_bars(axes, lane, bars)
 
 
 def outcomes(faults: Frame) -> list[str]:
