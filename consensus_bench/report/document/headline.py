@@ -18,7 +18,7 @@ from consensus_bench.report.document.table import (
 )
 from consensus_bench.report.formatting import display_name, display_names
 from consensus_bench.report.model import Measure, Row, Topic
-from consensus_bench.report.ranking import LuckyMeasure, Verdict, favoured, gap, verdict
+from consensus_bench.report.ranking import LuckyMeasure, Verdict, gap, side, verdict
 
 _SPOKEN: Final = {0.0: "zero", math.inf: "unbounded"}
 """How a sentence introduces the values for which a table has words, as in "unbounded (no recovery)"."""
@@ -216,9 +216,9 @@ def _because(topic: Topic, rows: Sequence[Row]) -> str:
 
 def _trade_off(ranked: Sequence[_Quantity], found: Verdict) -> Iterator[str]:
     """Name the measures that set the unbeaten protocols apart. If one row has them all, name its condition once."""
-    sides = [each for each in ranked if len(favoured(each.row, each.position, found.front)) < len(found.front)]
+    sides = [each for each in ranked if len(side(each.row, each.position, found.front)) < len(found.front)]
     claim, sides = _with_common_condition("a trade-off", sides)
-    ahead = [favoured(each.row, each.position, found.front) for each in sides]
+    ahead = [side(each.row, each.position, found.front) for each in sides]
     clauses = [f"the {each.subject} favours {display_names(names)}" for each, names in zip(sides, ahead, strict=True)]
     yield _sentence(f"{claim}: {'; '.join(clauses)}")
     yield from (_sentence(_quote(each) + _cause(each, names)) for each, names in zip(sides, ahead, strict=True))

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Measure, Row
-from consensus_bench.report.ranking import Kind, Verdict, favoured
+from consensus_bench.report.ranking import Kind, Verdict, side
 
 
 class Claim(NamedTuple):
@@ -51,7 +51,7 @@ def _sides(rows: Sequence[Row], found: Verdict) -> tuple[str, ...]:
     sides = []
     for row in rows:
         for position, measure in enumerate(row.measures):
-            names = favoured(row, position, found.front) if measure.better else found.front
+            names = side(row, position, found.front) if measure.better else found.front
             if len(names) < len(found.front):
                 sides.append(f"the {_noun(measure)} favours {display_names(names)}")
     return tuple(sides)

@@ -6,7 +6,8 @@ import pandas as pd
 import pytest
 from fault_rows import OBSERVED_MS, cells, crashes, scores_of, topic_of, verdict_of
 
-from consensus_bench.report.ranking import duel
+from consensus_bench.report.document.table import topic_table
+from consensus_bench.report.ranking import duel, side, verdict
 from consensus_bench.report.topics.downtime_notes import average_notes
 
 
@@ -35,6 +36,38 @@ LUCKY = [0, 120] * 4
 )  # fmt: skip
 def test_the_two_numbers_decide(ours, theirs, expected):
     assert outcome(harmed("a", *ours), harmed("b", *theirs)) == expected
+
+
+NOISY_MS = [1000, 3000] * 4
+
+
+def best_column(topic):
+    return {label: best for label, *_, best in topic_table(topic).rows if best}
+
+
+def test_a_trade_off_needs_a_clear_lead_in_both_rows():
+    assert outcome(harmed("a", NOISY_MS, 80), harmed("b", 2000, 20)) == "uncertain"
+    assert outcome(harmed("a", 1000, 80), harmed("b", 2000, 20)) == "trade-off"
+
+
+def test_one_clear_pair_makes_no_trade_off_in_a_row_that_is_unclear():
+    topic = topic_of(harmed("a", 2400, [113, 173] * 4), harmed("b", 2400, 130), harmed("c", 1000, 151))
+    assert best_column(topic) == {"the average user": "c", "latency rises by": "unclear"}
+    assert (verdict_of(topic)["kind"], duel(topic.deciding_rows, "c", "a").kind) == ("uncertain", "win")
+
+
+def test_noise_between_two_protocols_does_not_hide_their_lead_over_a_third():
+    assert outcome(harmed("a", NOISY_MS), harmed("b", 2000), harmed("c", 5000)) == "ab"
+
+
+def test_a_trade_off_names_the_best_of_each_row():
+    topic = topic_of(harmed("a", NOISY_MS, 80), harmed("b", 2000, 80), harmed("c", 5000, 20))
+    found = verdict(topic.deciding_rows)
+    assert best_column(topic) == {"the average user": "a, b", "latency rises by": "c"}
+    assert (found.kind, [side(row, 0, found.front) for row in topic.deciding_rows]) == (
+        "trade-off",
+        [("a", "b"), ("c",)],
+    )
 
 
 @pytest.mark.parametrize(
