@@ -27,6 +27,7 @@ from consensus_bench.protocols.multi_paxos.leases import Extend, Extended, Lease
 from consensus_bench.protocols.multi_paxos.quorum_reads import Fill, QuorumReads, ReadQuery, ReadReply
 from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed, ReadIndex
 from consensus_bench.protocols.multi_paxos.repair.abstention import Abstention
+from consensus_bench.protocols.multi_paxos.repair.losses import KnownLosses
 from consensus_bench.protocols.multi_paxos.repair.repair import Repair, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
@@ -48,6 +49,9 @@ LEARNING: Final = (
 )
 REPAIRS: Final = (
     "tests/protocols/multi_paxos/test_multi_paxos_repair.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
+)
+LOSSES: Final = (
+    "tests/protocols/multi_paxos/test_multi_paxos_losses.py::test_a_schedule_breaks_the_mutant_and_not_the_protocol"
 )
 GRAY: Final = (
     "tests/protocols/multi_paxos/test_multi_paxos_check_quorum.py::"
@@ -358,12 +362,15 @@ class IgnoresDiskLoss(Repair):
 
 @with_part(Mutant, killed_by=REPAIRS)
 class RepairsFromMajorityOnly(Repair):
-    """Completes a repair with replies from half of its peers instead of all."""
+    """Completes a repair with replies from half of its peers, which are a majority only with itself."""
 
     __slots__ = ()
 
+    def repair_quorum(self, paxos: MultiPaxos) -> int:
+        return len(paxos.others) // 2
+
     def have_all_replied(self, paxos: MultiPaxos) -> bool:
-        return len(self.replies) >= len(paxos.others) // 2
+        return len(self.replies) >= self.repair_quorum(paxos)
 
     def is_settled(self, paxos: MultiPaxos) -> bool:
         return self.highest_promised == self.fence
@@ -375,8 +382,8 @@ class ReportsCorruptSlotAsEmpty(Repair):
 
     __slots__ = ()
 
-    def has_holes_from(self, paxos: MultiPaxos, first: int) -> bool:
-        return False
+    def holes_from(self, paxos: MultiPaxos, first: int) -> tuple[int, ...]:
+        return ()
 
 
 @with_part(Mutant, killed_by=REPAIRS)
@@ -481,6 +488,47 @@ class RepairsWithAQuorumOfOne(Repair):
         phase2_quorum, paxos.phase2_quorum = paxos.phase2_quorum, 2
         super().send_queries(paxos, ctx)
         paxos.phase2_quorum = phase2_quorum
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=5)
+class CountsOutdatedPromises(KnownLosses):
+    """Counts a promise although another one reports that its sender has lost its disk since."""
+
+    __slots__ = ()
+
+    def admit_promise(self, paxos: MultiPaxos, ctx: Context, source: int, promise: Promise) -> bool:
+        return True
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=5)
+class LossesNotDurable(KnownLosses):
+    """Does not persist the losses of disks that it has heard of."""
+
+    __slots__ = ()
+
+    def save(self, ctx: Context) -> None:
+        """Skip the write."""
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=5)
+class RejoinsWithoutOtherLosses(Repair):
+    """Rejoins knowing only of its own lost disk, although its peers have reported others."""
+
+    __slots__ = ()
+
+    def rejoin(self, paxos: MultiPaxos, ctx: Context) -> None:
+        paxos.losses.known = tuple(loss for loss in paxos.losses.known if loss[0] == paxos.me)
+        super().rejoin(paxos, ctx)
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=7)
+class CountsOutdatedRepairReplies(Repair):
+    """Counts a repair reply although another one reports that its sender has lost its disk since."""
+
+    __slots__ = ()
+
+    def discard_outdated_replies(self, paxos: MultiPaxos) -> None:
+        """Keep all replies."""
 
 
 @with_part(Mutant, killed_by=LEARNING)
@@ -1175,6 +1223,7 @@ MUTANTS = (
     LearnerAccepts, WitnessReportsNoValues, PreferredLeaderIgnoresPromises, IgnoresPreferredLeader,
     CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
     ReadReplyOmitsUnreadableSlots, ReadsUnderExpiredGrant,
+    CountsOutdatedPromises, LossesNotDurable, RejoinsWithoutOtherLosses, CountsOutdatedRepairReplies,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

@@ -143,7 +143,12 @@ def test_values_from_a_trace_keep_their_own_sizes() -> None:
 
 
 def catch_up(
-    protocol: str, faults: list[str], monkeypatch: pytest.MonkeyPatch, snapshot_every: int = 5, **costs: float
+    protocol: str,
+    faults: list[str],
+    monkeypatch: pytest.MonkeyPatch,
+    snapshot_every: int = 5,
+    duration_s: float = 25.0,
+    **costs: float,
 ) -> tuple[World, float, int]:
     """Replica p4 returns at 8 s and needs a snapshot of 1 MB. Return the maximum latency (ms), and the number of
     snapshots that were sent in full."""
@@ -157,7 +162,7 @@ def catch_up(
     monkeypatch.setattr(Transfers, "start", record)
     world = loaded(
         protocol, faults, geography=geography(MATRIX, (0,)), workload=Workload(rate=10, size=15_000, conflict=0),
-        profile=msgspec.structs.replace(find_profile("m5-large"), **costs), duration_s=25.0,
+        profile=msgspec.structs.replace(find_profile("m5-large"), **costs), duration_s=duration_s,
         options={"snapshot_every": snapshot_every},
     )  # fmt: skip
     result = run_and_check(world)
@@ -198,7 +203,7 @@ def test_one_slow_snapshot_brings_a_replica_up_to_date_without_an_election(
 @pytest.mark.interpreted
 def test_a_snapshot_gets_through_a_faulty_link(protocol: str, fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
     faults = ["crash:p4@5+3,disk=lose", f"{fault}:p4|*@8+12"]
-    world, slowest_ms, _ = catch_up(protocol, faults, monkeypatch, link_mbps=6.0)
+    world, slowest_ms, _ = catch_up(protocol, faults, monkeypatch, duration_s=30.0, link_mbps=6.0)  # for a second one
     assert (len(world.elections), world.facts["repaired"]) == (protocol != "epaxos", 1)
     assert slowest_ms < 300
 

@@ -169,8 +169,8 @@ def _agrees(recorded: object, found: object) -> bool:
 
 
 def _kind(envelope: Envelope) -> str:
-    """Return the current name of the message type."""
-    return FORMER_NAMES.get(envelope.kind, envelope.kind)
+    """Return the current name of the message type. A promise may have gained or lost its reservations."""
+    return FORMER_NAMES.get(envelope.kind, envelope.kind).replace("PartialPromise", "Promise")
 
 
 def _check_message(execution: Execution, trace: Trace, step: TraceStep, number: int) -> None:

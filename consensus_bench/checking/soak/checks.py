@@ -10,7 +10,8 @@ majority is up and connected, and these properties must hold:
 - *Convergence*: all live replicas execute the same commands. A lagging replica may take longer than ``BOUND_S``, but
   must not stall for that long. Not required under a permanent partition.
 - *Repair*: a damaged disk is repaired under load within ``REPAIR_TIMEOUTS`` election timeouts (or retry intervals, if
-  longer) of the heal, with the same extension for ``window``. Required only if all members are up and connected.
+  longer) of the heal, with the same extension for ``window``. Required only without a permanent partition, and if all
+  members are up, or with ``repairs_with_quorum`` a quorum of intact ones.
 - *Leadership*: with roles, a full voter leads in the end, namely the first preferred leader that is a healthy member.
   Not required under a permanent partition.
 - *Steady state*: once crashes have been detected, at least some operations complete without a retransmission timeout.
@@ -74,7 +75,7 @@ def check_repair(world: SoakWorld) -> Check:
         return Check(REPAIR, "holds", world.facts["repaired"], "repairs finished under load")
     replicas = explain(", ".join("{:replica}" for _ in world.unrepaired), *world.unrepaired)
     seconds = rounded((world.stop_ns - world.heal_ns()) / 1e9)
-    detail = replicas + f": disk not repaired {seconds} s after the faults ended, although all members are up"
+    detail = replicas + f": disk not repaired {seconds} s after the faults ended, although enough members are up"
     return Check(REPAIR, "violated", len(world.unrepaired), detail)
 
 

@@ -42,8 +42,9 @@ FAULT_MODEL: Final[tuple[tuple[str, Callable[[type[Replica]], bool], tuple[str, 
 """The fault model. Each row has a capability, a test of whether a protocol has it, and the nemesis faults it enables.
 
 ``lying-fsync`` is never drawn, because it breaks an assumption of every protocol. Disk damage needs a protocol with
-repair; it hits one replica at a time, in runs without permanent crashes. ``change-members`` is drawn only in runs
-without permanent crashes or disk damage, because a small configuration tolerates few failures.
+repair; it hits one replica at a time, if the repair can do without the replicas that crash for good.
+``change-members`` is drawn only in runs without permanent crashes or disk damage, because a small configuration
+tolerates few failures.
 """
 START_S: Final = 0.2
 DAMAGED: Final = 0.35
@@ -133,13 +134,14 @@ def draw_faults(
     tolerated = survivable(options, len(sites), protocol)
     down = draw.randint(0, tolerated) if draw.random() < 0.5 else 0
     end = _time(1000 * START_S + phase_ms)
+    can_repair = down < tolerated and (protocol.repairs_with_quorum or not down)
     if down and draw.random() < 0.5:
         faults.append(Crash(target="leader", at=end))
         down -= 1
     faults += [Crash(target=f"any {down}", at=end)] if down else []
     all_restart = all(fault.duration for fault in faults if isinstance(fault, Crash))
     damage: list[Any] = []
-    if protocol.repairs_disks and all_restart and tolerated:  # repair needs redundancy
+    if protocol.repairs_disks and can_repair:
         damage = _damage(plain_stream(seed, "soak", f"damage{variant or ''}"), sites, timing, faults)
     if changes_members(protocol) and all_restart and not damage:
         voters = tuple(site for replica, site in enumerate(sites) if replica not in replicas_in(options, "learners"))

@@ -23,23 +23,16 @@ from typing import TYPE_CHECKING
 
 from consensus_bench.contract import Ballot, State
 from consensus_bench.protocols.common.slots import CHOSEN
-from consensus_bench.protocols.multi_paxos.core import PartialPromise, Promise
+from consensus_bench.protocols.multi_paxos.core import PartialPromise
 
 if TYPE_CHECKING:
     from consensus_bench.protocols.multi_paxos.extended import ExtendedMultiPaxos
 
 
 class Abstention(State):
-    """The acceptor's and the candidate's rules for unreadable slots."""
+    """The rules for unreadable slots."""
 
     __slots__ = ()
-
-    def mark_unreadable(self, paxos: ExtendedMultiPaxos, promise: Promise, first: int) -> Promise:
-        """Return ``promise``, with the unreadable slots from ``first`` on if there are any."""
-        if not paxos.repair.has_holes_from(paxos, first):
-            return promise
-        unreadable = paxos.repair.holes_from(paxos, first)
-        return PartialPromise(promise.ballot, promise.accepted, promise.incarnation, unreadable)
 
     def knows_every_slot(self, paxos: ExtendedMultiPaxos) -> bool:
         """Return whether the candidate's promises determine a safe value for each slot, despite the abstentions."""

@@ -1,13 +1,13 @@
 """The two cases of Raft's disk repair, and their safety argument. ``__init__.py`` has the overview.
 
-*Case 1: the persisted term and vote are lost.* The server requests the term of every other server and does nothing else
-until all have replied. It then treats the highest term as one in which it has voted. This preserves an invariant: once
-a leader is elected in term t, each of its voters with an intact vote record is in term t or later. Suppose that the
-damaged server v voted for candidate c in term t.
+*Case 1: the persisted term and vote are lost.* The server requests the term of every other server, and neither votes
+nor acknowledges entries meanwhile. A leader can end this wait (barrier.py). Otherwise it ends when all have replied,
+and the server treats the highest term as one in which it has voted. This preserves an invariant: once a leader is
+elected in term t, each of its voters with an intact vote record is in term t or later. Suppose that the damaged server
+v voted for candidate c in term t.
 
 - If c has not lost its own vote record since it requested the vote, it reports at least t, because a candidate persists
-  its term first. Replies from a majority are not enough, since they may not include c (Michael et al., "Recovering
-  Shared Objects Without Stable Storage", DISC 2017).
+  its term first. The terms of a majority alone are not enough, since it may not include c.
 - If c has since lost its own vote and been repaired, it has a new *incarnation*, a number that changes at each such
   loss. RequestVote and Vote carry the incarnation, so v's vote can no longer elect c. If c was elected earlier, the
   invariant puts it in term t or later.
@@ -18,8 +18,6 @@ damaged server v voted for candidate c in term t.
 
 A learner (common/roles.py) is never a candidate, so it is not asked. It casts no votes either. For its own repair
 it only needs the term of the latest leader, which may remember its lost entries, and an intact majority reports that.
-
-After a membership change some replies may never arrive; barrier.py handles that situation.
 
 *Case 2: entries are lost.* The server records a *goal*: a (term, index) at least as up-to-date (Raft paper, section
 5.4.1) as every lost entry that a leader may have counted. If the last entry on disk is readable, it is the goal.
@@ -154,10 +152,17 @@ class Repair(State):
     def send_queries(self, raft: ExtendedRaft, ctx: Context) -> None:
         """Request terms, report the loss to the leader and fetch unreadable entries. Repeats until the repair
         completes."""
-        ctx.broadcast_unsynced(raft.roles.other_voters, AskTerm(self.process, raft.log.last_index, self.round))
+        ctx.broadcast_unsynced(raft.roles.other_voters, self.query(raft))
         ctx.set_timer("ask", raft.election_ns[0])
         if self.goal is not None and raft.salvage.entries:
             raft.salvage.restore(raft, ctx)
+
+    def query(self, raft: ExtendedRaft) -> AskTerm:
+        return AskTerm(self.process, raft.log.last_index, self.round)
+
+    def latest_reply(self, server: int) -> TermReply | None:
+        """Return the reply of ``server`` in the latest round in which it has replied."""
+        return self.replies.get((self.round, server), self.replies.get((0, server)))
 
     def on_ask_term(self, raft: ExtendedRaft, ctx: Context, source: int, message: AskTerm) -> None:
         """Reply with the current term once it is durable."""
@@ -224,6 +229,7 @@ class Repair(State):
         raft.barrier.awaited = None
         self.vote_lost = False
         self.replies = {}
+        raft.leader = None  # it may lead an earlier term
         raft.current_term = term
         raft.voted_for = raft.me  # prevents another vote in this term
         raft._save_vote(ctx)

@@ -13,7 +13,15 @@ from consensus_bench.contract.context import PERSIST
 from consensus_bench.contract.steps import Deliver, Recover, Timer, step
 from consensus_bench.protocols.common.slots import CHOSEN
 from consensus_bench.protocols.multi_paxos import MultiPaxos, MultiPaxosOptions
-from consensus_bench.protocols.multi_paxos.core import Accept, Accepted, Chosen, Heartbeat, Prepare, Promise
+from consensus_bench.protocols.multi_paxos.core import (
+    Accept,
+    Accepted,
+    Chosen,
+    Heartbeat,
+    PartialPromise,
+    Prepare,
+    Promise,
+)
 from consensus_bench.protocols.multi_paxos.repair import repair
 from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery, RepairReply
 from consensus_bench.simulation.workload import Workload
@@ -31,6 +39,11 @@ def restarted(
     return paxos
 
 
+def query(ballot: tuple[int, int], first: int) -> RepairQuery:
+    """Return the query of the ``restarted`` replica after the loss of its disk."""
+    return RepairQuery(7, ballot, first, ((1, 7),))
+
+
 def reply(ballot: tuple[int, int], leads: bool = False, *accepted: Any, incarnation: int = 7) -> RepairReply:
     return RepairReply(incarnation, ballot, leads, accepted)
 
@@ -43,7 +56,7 @@ def test_a_replica_with_lost_state_does_not_vote_promise_campaign_or_serve_fetch
     paxos = restarted(disk)
     for message in (Prepare((5, 2), 1), Accept((5, 2), 1, (B,), 1), Heartbeat((5, 2), 1)):
         effects = step(paxos, Deliver(2, message))
-        assert not sent(effects, Promise)
+        assert not sent(effects, Promise) + sent(effects, PartialPromise)
         assert not sent(effects, Accepted)
         assert not [effect for effect in effects if effect[0] == PERSIST], "a promise written now would hide the loss"
     assert not sent(step(paxos, Timer("election")), Prepare)
@@ -54,12 +67,12 @@ def test_a_replica_with_lost_state_does_not_vote_promise_campaign_or_serve_fetch
 def test_a_reply_triggers_queries_at_most_once() -> None:
     """A broadcast for each stale reply would cause a message storm. The retry timer covers lost queries."""
     paxos = restarted(LOST_DISK)
-    assert not sent(step(paxos, Deliver(0, reply((3, 0)))), RepairQuery)
-    assert sent(step(paxos, Deliver(2, reply((2, 2)))), RepairQuery) == [((2,), RepairQuery(7, (3, 0), 1))]
+    assert not sent(step(paxos, Deliver(0, reply((3, 0), True))), RepairQuery)
+    assert sent(step(paxos, Deliver(2, reply((2, 2)))), RepairQuery) == [((2,), query((3, 0), 1))]
     for _ in range(3):
         assert not sent(step(paxos, Deliver(2, reply((2, 2)))), RepairQuery)
-    assert sent(step(paxos, Deliver(2, reply((4, 2)))), RepairQuery) == [((0,), RepairQuery(7, (4, 2), 1))]
-    assert sent(step(paxos, Timer("retry")), RepairQuery) == [((0,), RepairQuery(7, (4, 2), 1))]
+    assert sent(step(paxos, Deliver(2, reply((4, 2), True))), RepairQuery) == [((0,), query((4, 2), 1))]
+    assert sent(step(paxos, Timer("retry")), RepairQuery) == [((0,), query((4, 2), 1))]
     mutant = restarted(LOST_DISK, protocol=mutants.ResendsQueriesOnEveryReply)
     for event in (Deliver(0, reply((3, 0))), *[Deliver(2, reply((2, 2)))] * 3):
         queries = sent(step(mutant, event), RepairQuery)
@@ -71,7 +84,7 @@ def test_identical_catch_up_messages_trigger_one_query() -> None:
     would grow exponentially."""
     paxos = restarted(LOST_DISK)
     chosen = Chosen((3, 0), 1, (A, B), 3)
-    assert sent(step(paxos, Deliver(0, chosen)), RepairQuery) == [((0, 2), RepairQuery(7, (3, 0), 3))]
+    assert sent(step(paxos, Deliver(0, chosen)), RepairQuery) == [((0, 2), query((3, 0), 3))]
     assert not sent(step(paxos, Deliver(2, chosen)), RepairQuery)
     assert sent(step(paxos, Deliver(2, Chosen((3, 0), 3, (C,), 4))), RepairQuery)
 
@@ -126,22 +139,46 @@ def test_repair_does_not_disrupt_a_stable_leader() -> None:
     assert not network.replica(1).repair.lost_state
 
 
-def test_repair_waits_for_all_replicas() -> None:
-    network = Network(MultiPaxos, size=5, first_leader=0)
+@pytest.mark.parametrize(
+    ("size", "quorums", "among", "rejoins"),
+    [
+        (5, (3, 3), {0, 1, 2, 3}, True),
+        (5, (3, 3), {0, 1, 2}, False),
+        (5, (3, 3), {1, 2, 3, 4}, False),
+        (5, (4, 2), {0, 1, 2, 3}, False),
+        (7, (5, 3), {0, 1, 2, 3, 4, 5}, True),
+        (7, (3, 5), {0, 1, 2, 3, 4}, False),
+    ],
+)
+def test_repair_needs_a_leader_and_enough_replicas_to_elect_and_commit(size, quorums, among, rejoins) -> None:
+    network = Network(MultiPaxos, size, first_leader=0, phase1_quorum=quorums[0], phase2_quorum=quorums[1])
+    network.exchange()
+    damage_disk(network, 1)
+    network.exchange(among)
+    assert network.replica(1).repair.lost_state != rejoins
+    network.fire(1, "retry")
+    network.exchange()
+    assert not network.replica(1).repair.lost_state
+    assert (network.replica(0).role, network.replica(1).promised) == ("leader", (1, 0))
+
+
+def test_repair_follows_the_next_leader_without_waiting_for_a_timer() -> None:
+    """The former leader has lost its disk, and replica 4 is down."""
+    network = Network(MultiPaxos, size=5, first_leader=1)
     network.exchange()
     damage_disk(network, 1)
     network.exchange(among={0, 1, 2, 3})
     assert network.replica(1).repair.lost_state
-    network.fire(1, "retry")
-    network.exchange()
-    assert not network.replica(1).repair.lost_state
+    network.fire(2, "election")
+    network.exchange(among={0, 1, 2, 3})
+    assert (network.replica(1).repair.lost_state, network.replica(1).promised) == (False, (2, 2))
 
 
 def test_repair_raises_lower_promises() -> None:
     paxos = restarted(LOST_DISK)
     step(paxos, Deliver(0, reply((1, 0), True)))
     effects = step(paxos, Deliver(2, reply((3, 2), True)))
-    assert sent(effects, RepairQuery) == [((0,), RepairQuery(7, (3, 2), 1))]
+    assert sent(effects, RepairQuery) == [((0,), query((3, 2), 1))]
     assert paxos.repair.lost_state
     effects = step(paxos, Deliver(0, reply((3, 2), False, (1, (1, 0), A))))
     assert {(PERSIST, "promised", (3, 2)), (PERSIST, 1, ((1, 0), A))} <= set(effects)
@@ -151,7 +188,7 @@ def test_repair_raises_lower_promises() -> None:
 def test_repair_without_a_leader_fences_off_earlier_ballots() -> None:
     paxos = restarted(LOST_DISK)
     step(paxos, Deliver(0, reply((1, 0))))
-    assert sent(step(paxos, Deliver(2, reply((1, 0)))), RepairQuery) == [((0, 2), RepairQuery(7, (2, 1), 1))]
+    assert sent(step(paxos, Deliver(2, reply((1, 0)))), RepairQuery) == [((0, 2), query((2, 1), 1))]
     step(paxos, Deliver(0, reply((2, 1))))
     step(paxos, Deliver(2, reply((2, 1), False, (1, (0, 2), A))))
     assert (paxos.repair.lost_state, paxos.promised) == (False, (2, 1))
@@ -163,7 +200,7 @@ def test_repair_adopts_the_highest_ballot_value() -> None:
     step(paxos, Deliver(0, reply((4, 2), False, (1, (2, 0), B), (2, (2, 0), C))))
     effects = step(paxos, Deliver(2, reply((4, 2), True, (1, (1, 2), A), (2, (3, 2), A))))
     assert [effect[1:] for effect in effects if effect[0] == PERSIST] == [
-        (1, ((2, 0), B)), (2, ((3, 2), A)), ("incarnation", 7), ("promised", (4, 2)),
+        (1, ((2, 0), B)), (2, ((3, 2), A)), ("incarnation", 7), ("losses", ((1, 7),)), ("promised", (4, 2)),
     ]  # fmt: skip
 
 
@@ -340,12 +377,17 @@ def crash_after_rejoining(protocol: type[Replica]) -> Network:
     return vote_counted_after_rejoining(protocol, crashes=True)
 
 
-def both_have_forgotten_the_promise(protocol: type[Replica]) -> Network:
-    """Replica 0 picks ballot (2, 0), loses its disk and rejoins under leader 2 at a lower ballot. Its old Prepare then
-    reaches 1, which promises, also loses its disk, rejoins and accepts A. The promise is still in flight when 0 picks
-    (2, 0) again."""
-    network = Network(protocol, first_leader=2)
+def promise_to_a_former_incarnation(protocol: type[Replica]) -> Network:
+    """Replicas 0 and 1 choose A. Then 0 asks for promises at (3, 0) from the next slot on, loses its disk, and rejoins
+    at a lower ballot. Its old Prepare reaches 1, whose promise omits A, and arrives when 0 has picked (3, 0) again."""
+    network = Network(protocol, first_leader=0)
     network.exchange()
+    network.submit(0, A)
+    network.exchange(among={0, 1})
+    network.fire(0, "retry")
+    network.crash(0)
+    network.fire(0, "election")
+    network.world.in_flight.clear()
     network.fire(0, "election")
     [late] = [packet for packet in network.in_flight(Prepare) if packet[1] == 1]
     network.world.in_flight.clear()
@@ -353,20 +395,13 @@ def both_have_forgotten_the_promise(protocol: type[Replica]) -> Network:
     network.exchange()
     network.world.in_flight.append(late)
     network.deliver(0, 1, Prepare)
-    promise = network.in_flight(Promise)
-    network.world.in_flight.clear()
-    damage_disk(network, 1)
-    network.exchange()
-    assert [network.replica(me).promised for me in (0, 1)] == [(1, 2)] * 2
-    network.submit(2, A)
-    network.exchange(among={1, 2})
     network.fire(0, "election")
-    network.exchange(among={0})
-    assert [message.ballot for _, _, message in promise] == [network.replica(0).promised] == [(2, 0)]
-    network.world.in_flight += promise
-    network.exchange(among={0, 1})
+    assert late[2].ballot == network.replica(0).promised
+    network.deliver(0, 2, Prepare)
+    for source in (1, 2):
+        network.deliver(source, 0, PartialPromise)
     network.submit(0, B)
-    network.exchange(among={0, 1})
+    network.exchange(among={0, 2})
     return network
 
 
@@ -378,7 +413,7 @@ SCHEDULES: list[tuple[Any, type[Replica], str]] = [
     (replies_at_a_lower_ballot, mutants.RejoinsDespiteLowerPromises, "agreement"),
     (vote_counted_after_rejoining, mutants.RejoinsWithoutAcceptedValues, "agreement"),
     (crash_after_rejoining, mutants.RepairedValuesNotDurable, "agreement"),
-    (both_have_forgotten_the_promise, mutants.CountsPromisesFromBeforeDiskLoss, "agreement"),
+    (promise_to_a_former_incarnation, mutants.CountsPromisesFromBeforeDiskLoss, "agreement"),
 ]
 
 

@@ -91,7 +91,7 @@ def learned_by_an_old_leader(protocol: type[Replica]) -> Network:
 
 
 def rejoin_at_a_stale_ballot(protocol: type[Replica], rejoins: bool = True) -> Network:
-    """Replica 1 of seven has lost its disk, and all replies have been sent. Replica 3 succeeds 0 and chooses E in a
+    """Replica 1 of seven has lost its disk, and four replies have been sent. Replica 3 succeeds 0 and chooses E in a
     slot where 2 has accepted D from 0. Replica 1 learns E, receives the last reply and rejoins at the ballot of 0. It
     then answers an old Fetch from 0, which still considers itself leader."""
     network = Network(protocol, size=7, first_leader=1)
@@ -109,9 +109,9 @@ def rejoin_at_a_stale_ballot(protocol: type[Replica], rejoins: bool = True) -> N
     assert [packet[:2] for packet in late] == [(0, 1)]
     network.world.in_flight.clear()
     damage_disk(network, 1)
-    for me in (0, 2, 3, 4, 5, 6):
+    for me in (0, 2, 3, 6):
         network.deliver(1, me, RepairQuery)
-    for me in (0, 2, 3, 4, 5):
+    for me in (0, 2, 3):
         network.deliver(me, 1, RepairReply)
     late += network.in_flight(RepairReply)
     network.world.in_flight.clear()
@@ -188,8 +188,9 @@ def older_snapshot_replaces_a_corrupt_one(protocol: type[Replica]) -> Network:
     network.exchange(among={1, 2})
     network.crash(1)
     network.world.in_flight.clear()
-    network.fire(2, "election")
-    network.exchange(among={1, 2})
+    for timer in ("election", "retry"):
+        network.fire(2, timer)
+        network.exchange(among={1, 2})
     network.submit(2, A)
     network.exchange(among={1, 2})
     return network

@@ -16,6 +16,7 @@ from consensus_bench.protocols.common.leadership import NEVER
 from consensus_bench.protocols.raft import Raft, RaftOptions
 from consensus_bench.protocols.raft.core import Appended, AppendEntries, Conflict, Refused, RequestVote, Vote
 from consensus_bench.protocols.raft.pre_vote import PreVote, PreVoteReply
+from consensus_bench.protocols.raft.repair.barrier import AskBarrier
 from consensus_bench.protocols.raft.repair.repair import UNKNOWN, AskTerm, TermReply
 from consensus_bench.protocols.raft.transfer import TimeoutNow
 
@@ -49,7 +50,7 @@ def test_a_server_with_a_lost_vote_only_requests_terms(records: Mapping[Any, Any
     ]
 
 
-def test_a_majority_of_the_others_is_not_enough() -> None:
+def test_the_terms_of_a_majority_are_not_enough() -> None:
     raft, _ = restarted({LOST: None}, size=5)
     receive_terms(raft, (0, 4, NEVER), (2, 4, NEVER), (3, 4, NEVER))
     assert raft.repair.vote_lost, "replica 4 may be the candidate that holds the lost vote in term 5"
@@ -179,6 +180,42 @@ def test_the_leader_resets_the_progress_of_a_follower_with_a_lost_log() -> None:
     assert [m.prev_log_index for m in sent(effects, AppendEntries)] == [0], "Conflict is not treated as stale"
 
 
+def run_heartbeats(network: RaftNetwork, leader: int, among: tuple[int, ...]) -> None:
+    for _ in range(3):
+        network.exchange(among)
+        network.fire(leader, "heartbeat")
+    network.exchange(among)
+
+
+@pytest.mark.parametrize(("among", "rejoins"), [((0, 1, 2, 3), True), ((0, 1, 2), False)])
+def test_a_server_rejoins_if_the_others_can_commit_without_it(among: tuple[int, ...], rejoins: bool) -> None:
+    network = RaftNetwork(Raft, 5, **PLAIN)
+    network.elect(0)
+    damage(network, 1, {LOST: None})
+    run_heartbeats(network, 0, among)
+    assert network.replica(1).repair.vote_lost != rejoins
+
+
+def test_a_server_asks_the_next_leader_without_waiting_for_a_timer() -> None:
+    network = RaftNetwork(Raft, 5, **PLAIN)
+    network.elect(1)
+    damage(network, 1, {LOST: None})
+    network.exchange(among=(0, 1, 2, 3))
+    network.elect(2, among=(0, 1, 2, 3))
+    run_heartbeats(network, 2, (0, 1, 2, 3))
+    assert (network.replica(1).repair.vote_lost, network.replica(1).current_term) == (False, 2)
+
+
+def test_a_server_with_a_lost_vote_forwards_requests() -> None:
+    network = RaftNetwork(Raft, 5, **PLAIN)
+    network.elect(0)
+    damage(network, 1, {LOST: None})
+    network.submit(1, A)
+    exchange_without_barrier(network, (0, 1, 2, 3))
+    assert network.replica(1).repair.vote_lost
+    assert (0, A) in network.responses
+
+
 # --- schedules that kill mutants --------------------------------------------------------------------------------------
 
 
@@ -191,6 +228,12 @@ def acknowledged_and_damaged(protocol: type[Raft], records: Mapping[Any, Any]) -
     assert (0, A) in network.responses
     damage(network, 1, records)
     return network
+
+
+def exchange_without_barrier(network: RaftNetwork, among: tuple[int, ...] | None = None) -> None:
+    """Lose all requests for a barrier, so that a repair can end only with the terms of all servers."""
+    network.exchange(among, keep=AskBarrier)
+    network.world.in_flight.clear()
 
 
 def campaign_without_the_leader(network: RaftNetwork) -> None:
@@ -238,9 +281,9 @@ def lost_vote_for_an_unreachable_candidate(protocol: type[Raft]) -> None:
     network.elect(0, among=(0, 1, 2), keep=AppendEntries)
     network.exchange(among=())
     damage(network, 2, {LOST: None})
-    network.exchange(among=(2, 3, 4))
+    exchange_without_barrier(network, (2, 3, 4))
     network.fire(2, "ask")
-    network.exchange(among=(2, 3, 4))
+    exchange_without_barrier(network, (2, 3, 4))
     network.elect(4, among=(2, 3, 4))
     network.submit(4, A)
     network.exchange(among=(2, 3, 4))
@@ -319,10 +362,10 @@ def a_late_refusal_hides_a_lost_vote(protocol: type[Raft]) -> None:
 def lose_and_repair(network: RaftNetwork, me: int) -> None:
     """Wipe the disk of ``me`` and run the repair to completion."""
     damage(network, me, {LOST: None})
-    network.exchange()
+    exchange_without_barrier(network)
     if network.replica(me).repair.is_damaged():
         network.fire(me, "ask")
-        network.exchange()
+        exchange_without_barrier(network)
     assert not network.replica(me).repair.is_damaged()
 
 
@@ -369,7 +412,7 @@ def elected_candidate_loses_its_disk_during_repair(protocol: type[Raft]) -> None
     network.world.in_flight.clear()
     damage(network, 1, {LOST: None})
     [query] = [packet for packet in network.in_flight(AskTerm) if packet[1] == 0]
-    network.exchange(among=(1, 2, 3, 4))
+    exchange_without_barrier(network, (1, 2, 3, 4))
     network.world.in_flight += [*own, vote, request]
     network.exchange(among=(0, 1, 2))
     assert network.leaders() == [0, 4]

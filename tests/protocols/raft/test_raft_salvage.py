@@ -124,7 +124,7 @@ def test_a_lost_disk_is_repaired_by_the_current_members(first_members: int) -> N
 
 @with_part(Raft)
 class SkipsTheBarrier(Barrier):
-    """Rejoins as soon as all members have replied, without a barrier."""
+    """Rejoins as soon as the leader has replied, without a barrier."""
 
     __slots__ = ()
 
@@ -149,9 +149,30 @@ def removed_server_holds_the_forgotten_vote(protocol: type[Raft]) -> None:
     network.exchange(among=(1, 2, 4))
 
 
-def test_the_barrier_voids_a_forgotten_vote_for_a_removed_server() -> None:
-    assert violated(removed_server_holds_the_forgotten_vote, Raft) is None
-    assert violated(removed_server_holds_the_forgotten_vote, SkipsTheBarrier) == "agreement"
+def unreachable_server_holds_the_forgotten_vote(protocol: type[Raft]) -> None:
+    """Server 4 campaigns. Server 1 votes for it, loses its disk, rejoins without it and acknowledges A, as does 2. Then
+    the delayed RequestVote reaches 3, whose vote would elect 4 without A."""
+    network = RaftNetwork(protocol, 5, **PLAIN)
+    network.elect(0)
+    network.fire(4, "election")
+    [late] = [packet for packet in network.in_flight(RequestVote) if packet[1] == 3]
+    network.exchange(among=(1, 4))
+    damage(network, 1, {LOST: None})
+    for _ in range(2):
+        run_repair(network, (0, 1, 2, 3))
+    network.submit(0, A)
+    network.exchange(among=(0, 1, 2))
+    assert (0, A) in network.responses
+    network.world.in_flight.append(late)
+    network.exchange(among=(1, 3, 4))
+
+
+@pytest.mark.parametrize(
+    "schedule", [removed_server_holds_the_forgotten_vote, unreachable_server_holds_the_forgotten_vote]
+)
+def test_the_barrier_voids_a_forgotten_vote(schedule) -> None:
+    assert violated(schedule, Raft) is None
+    assert violated(schedule, SkipsTheBarrier) == "agreement"
 
 
 def test_a_second_corruption_during_repair_keeps_a_goal_that_covers_it() -> None:
