@@ -105,6 +105,14 @@ def trials_with_retries(run: ComparisonFolder) -> Frame:
     return trials[trials["metric"] == RECOVERIES[1]] if len(trials) else trials
 
 
+def detecting_trials(run: ComparisonFolder) -> Frame:
+    """Return each protocol's trials in which the crash was detected: those of the hot key, if it has any of its own."""
+    other_sites, crashed_site, contended = RECOVERIES
+    trials = run.crash_trials.reindex(columns=["protocol", "seed", "metric", "detect_ms"]).dropna()
+    preference = trials["metric"].map({contended: 0, other_sites: 1, crashed_site: 2})
+    return trials[preference == preference.groupby(trials["protocol"]).transform("min")]
+
+
 def times_of(run: ComparisonFolder, column: str) -> Frame:
     """Return the ``protocol``, the ``seed`` and the ``value`` of each trial behind ``column``."""
     samples = run.scorecard_samples

@@ -28,6 +28,7 @@ from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.compare.crashes import (
     INTERRUPTED_WAIT,
     OWN_WORKLOAD,
+    detecting_trials,
     has_surviving_sites,
     headline_crashes,
     method_of,
@@ -288,12 +289,25 @@ def _deviations(run: ComparisonFolder) -> Sequence[str]:
 def other_failover_topics(run: ComparisonFolder) -> list[Topic]:
     """Return every kind of trial with its number, the phases, and each site's latency."""
     rows = [replace(row, details=(_trial_counts(row),)) for row in (*_rows(run).values(), *_ruled_rows(run))]
+    rows = _with_detection(run, rows)
     topics = (
         Topic(metric="failover", heading=_heading(run), rows=tuple(rows), deciding=()),
         Topic(metric="failover", heading="by phase", rows=tuple(crash_phase_rows(run)), deciding=()),
         Topic(metric="failover", heading="mean latency", rows=tuple(_site_rows(run)), deciding=()),
     )
     return [topic for topic in topics if topic.rows]
+
+
+def _with_detection(run: ComparisonFolder, rows: Sequence[Row]) -> list[Row]:
+    """Add the time to detect the crash to the hot key, where every protocol waits for it, or else to the first row."""
+    trials = detecting_trials(run)
+    if not (rows and len(trials)):
+        return [*rows]
+    detection = times_row(
+        trials, run.recorded, "detect_ms", condition="", label="time to detect", statistics=["p50"], is_ranked=False
+    )
+    explained_row = next((row for row in rows if row.condition == _HOT_KEY[0]), rows[0])
+    return [replace(row, details=(detection, *row.details)) if row is explained_row else row for row in rows]
 
 
 def _trial_counts(row: Row) -> Row:
