@@ -9,11 +9,12 @@ import pytest
 from click.testing import CliRunner
 
 from consensus_bench.cli import group
+from consensus_bench.files.checksums import SEAL, sealed
 
 HERE = Path(__file__).parent
 RELEASES = (
     "e1476ae", "7157d31", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0",
-    "0.12.0", "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0",
+    "0.12.0", "0.13.0", "0.14.0", "0.15.0", "0.16.0", "0.17.0", "0.18.0", "0.19.0",
 )  # fmt: skip
 """Oldest first. The first two share the version 0.1.0."""
 UNVERSIONED = RELEASES[:2]
@@ -36,6 +37,11 @@ def unpack(release, name, into):
             (into / release / member).parent.mkdir(parents=True, exist_ok=True)
             (into / release / member).write_bytes(content)
     return into / release / name
+
+
+def write_manifest(folder, manifest):
+    """Store a changed ``manifest`` as its release would have, with a checksum if it had one."""
+    (folder / "manifest.json").write_text(json.dumps(sealed(manifest) if SEAL in manifest else manifest))
 
 
 def invoke(*args):

@@ -9,13 +9,14 @@ import pandas as pd
 import pytest
 from blank_figures import skip_reports
 from checking_helpers import slow_except
-from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack
+from released import HERE, RELEASES, SNAPSHOTS, invoke, unpack, write_manifest
 
 import consensus_bench
 from consensus_bench.api.results import StudyResult
 from consensus_bench.contract import ConfigError
 from consensus_bench.experiments.study import folder as study_folder
 from consensus_bench.experiments.study.spec import prepare_study
+from consensus_bench.files.known_files import RESULT_FILES
 from consensus_bench.folder.other_releases import this_release
 from consensus_bench.folder.study import how_to_finish
 from consensus_bench.folder.unplanned_study import former_points
@@ -53,7 +54,8 @@ def killed_study(release):
     if (plan := HERE / f"{release}.plan.msgpack").exists():  # since 0.4.0
         shutil.copy(plan, folder / "results/.plan.msgpack")
     manifest = json.loads((folder / "manifest.json").read_bytes())
-    (folder / "manifest.json").write_text(json.dumps(manifest | {"complete": False, "runs": 0}))
+    manifest.pop(RESULT_FILES, None)  # only a finished study lists its files
+    write_manifest(folder, manifest | {"complete": False, "runs": 0})
     return folder, table
 
 

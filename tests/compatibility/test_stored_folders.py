@@ -9,7 +9,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 from blank_figures import skip_rendering
-from released import RELEASES, files, invoke, unpack
+from released import RELEASES, files, invoke, unpack, write_manifest
 
 import consensus_bench
 from consensus_bench.folder.files import DEFERRED_FILE
@@ -119,7 +119,7 @@ def test_a_report_needs_neither_the_users_inputs_nor_their_code(release, kind, t
         Path(name).write_text("raise SystemExit('the file was read')")
     manifest = json.loads(Path("manifest.json").read_bytes())
     manifest["scenario"] |= own
-    Path("manifest.json").write_text(json.dumps(manifest))
+    write_manifest(folder, manifest)
     Path("scenario.toml").write_text("\n".join(f"{key} = {value!r}" for key, value in own.items()))
 
     opened = []
