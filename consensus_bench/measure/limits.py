@@ -9,6 +9,7 @@ from typing import Any, Final, Literal, NamedTuple
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.quantities import FRACTION, unit_in_name
 from consensus_bench.inputs.notices import Doubt, warn_once
 from consensus_bench.inputs.tabular.numbers import float_or_nan
 from consensus_bench.measure.metrics.definition import Metric, is_open_gap, samples_needed
@@ -16,6 +17,7 @@ from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN, RES
 from consensus_bench.migrations.removed import removal
 
 _ONE_REGION_MS: Final = 5.0
+_MAY_BE_NEGATIVE: Final = ("latency_rise_ms",)
 LONGEST_OUTAGES: Final = ("downtime_ms", "other_sites_ms", "unavailable_ms", "write_unavailable_ms")
 """These give only one gap, so a failover trial whose outages repeat passes no limit on them."""
 _WAITS: Final = ("longest_wait_ms", "other_sites_wait_ms")
@@ -99,16 +101,29 @@ def parse_limits(lines: Iterable[str], measures: Collection[str], protocols: Col
     for line in lines:
         name, _, text = line.partition("=")
         protocol, _, measure = name.strip().rpartition(".")
-        value = float_or_nan(text)
-        if math.isnan(value) or measure.endswith(("<", ">")):
+        if not text.strip() or measure.endswith(("<", ">")):
             raise ConfigError(f"--limit {line}: write [PROTOCOL.]MEASURE=NUMBER, as in {next(iter(measures))}=300")
         if measure not in measures:
             hint = did_you_mean(measure, measures)
             raise ConfigError(f"--limit {line}: " + (removal(measure) or f"unknown metric '{measure}'{hint}"))
         if protocol and protocol not in protocols:
             raise ConfigError(f"--limit {line}: '{protocol}' is not in this run{did_you_mean(protocol, protocols)}")
-        limits.append(Limit(protocol, measure, value))
+        limits.append(Limit(protocol, measure, _threshold(line, measure, text.strip())))
     return limits
+
+
+def _threshold(line: str, measure: str, text: str) -> float:
+    """Parse a limit's value. One outside the measure's range would give every run the same verdict."""
+    unit = unit_in_name(measure)
+    value = unit.parse(f"--limit {measure} =", text) if unit else float_or_nan(text)
+    if not math.isfinite(value):
+        raise ConfigError(f"--limit {line}: write [PROTOCOL.]MEASURE=NUMBER, as in {measure}=1")
+    if unit is FRACTION and not 0 <= value <= 1:
+        remedy = f"; write {measure}={text}%" if 1 < value <= 100 and not text.endswith("%") else ""
+        raise ConfigError(f"--limit {line}: a share lies between 0 and 1, or 0% and 100%{remedy}")
+    if value < 0 and measure not in _MAY_BE_NEGATIVE:
+        raise ConfigError(f"--limit {line}: {measure} cannot be negative")
+    return value
 
 
 def warn_of_short_tails(limits: Iterable[Limit], majority_rtt_ms: float) -> list[Doubt]:

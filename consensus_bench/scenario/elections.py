@@ -8,17 +8,20 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.quantities import MS, range_ms, timeout_range_ms
 from consensus_bench.scenario import shared_settings as shared
 from consensus_bench.scenario.conditions import ZONES, has_zones
 from consensus_bench.scenario.fields import Completed, Given, Setting
-from consensus_bench.scenario.flag_values import names, range_ms, settings_of
+from consensus_bench.scenario.flag_values import names, settings_of
 from consensus_bench.scenario.option_defaults import of_classes, recorded_options
 from consensus_bench.topology.table_format import TableFormat
 
 Range = tuple[float, float]
 MAX_TRIALS: Final = 10_000_000
 DEFAULT_ONE_WAY: Final = "uniform:30,40"
-_WRITE: Final = Setting("", "LOW,HIGH", "Protocols", accepts="Sequence[float] | str", parse=range_ms, always_saved=True)
+_WRITE: Final = Setting(
+    "", "LOW,HIGH", "Protocols", accepts="Sequence[float | str] | str", parse=range_ms, always_saved=True
+)
 _ZONES: Final = ZONES._replace(holds=lambda prepared: has_zones(prepared.identity["sites"]))
 
 
@@ -57,7 +60,8 @@ class Elections(Completed, frozen=True, kw_only=True):
     zone_rtt_ms: Annotated[float | None, replace(shared.ZONE_RTT, show=str, least=0, needs=(_ZONES,))] = None
     table: Annotated[dict[str, str], shared.TABLE] = msgspec.field(default_factory=dict)
     election_timeout: Annotated[tuple[float, float], replace(
-        _WRITE, help="Set the election timeout range in ms.", common=True, aliases=("election_timeout_ms",),
+        _WRITE, help="Set the range of the election timeout in ms. One time T means T,2T.", common=True,
+        aliases=("election_timeout_ms",), accepts=shared.ELECTION_TIMEOUT.accepts, parse=timeout_range_ms,
     )] = (300.0, 600.0)
     timer_resolution_ms: Annotated[float, Setting(
         "Round the random part of each timeout to the nearest multiple of this many ms.", "MS", "Protocols",
@@ -102,8 +106,8 @@ class Elections(Completed, frozen=True, kw_only=True):
         if len(protocols) != 1 or not isinstance(protocols[0], str):
             raise ConfigError(f"protocols = {given!r}: elections runs one protocol; use a study for several")
         for key, each in cls.declared().items():
-            if each.parse is range_ms and key in values:
-                values[key] = range_ms(each.flag, values[key])
+            if each.quantity and key in values:
+                values[key] = each.parsed(each.flag, values[key])
         options = settings_of(protocols[0], values.get("options"))
         if defaults := values.pop("defaults", {}):
             options = settings_of(protocols[0], recorded_options(protocols, {"*": options}, defaults))
@@ -131,8 +135,8 @@ def one_way_bounds(text: str) -> Range:
     """Return the lowest and highest delay of a value of ``--one-way``, in ms."""
     kind, _, rest = text.partition(":")
     try:
-        values = [float(word) for word in rest.split(",")]
-    except ValueError:
+        values = [MS.parse("--one-way", word) for word in rest.split(",")]
+    except ConfigError:
         values = []
     if len(values) != {"constant": 1, "uniform": 2}.get(kind):
         raise ConfigError(f"--one-way {text}: write constant:MS or uniform:LOW,HIGH, as in uniform:30,40")

@@ -41,10 +41,6 @@ def varied_faults(data: Mapping[str, Any], point: Mapping[str, Any], *, is_trial
         if faults and key not in known:
             hint = did_you_mean(key, [f"{key}_ms"]) if f"{key}_ms" in known else f": choose from {', '.join(known)}"
             raise ConfigError(f"vary {key}: the fault has no such parameter{hint}")
-        if key.endswith("_ms") and isinstance(point[key], str):
-            raise ConfigError(f"vary {key}: give numbers without a unit, as in 0,5,10")
-        if key == "fault.rate" and isinstance(point[key], str):
-            raise ConfigError(f"vary {key}: give fractions, as in 0,0.01,0.05")
 
     changed = [_with_parameters(fault, point) for fault in faults]
     return [fault_line(fault) for fault in changed if is_trial or not _is_switched_off(fault, point)]

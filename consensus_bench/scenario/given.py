@@ -11,6 +11,7 @@ from consensus_bench.scenario.fields import Given, set_entry, table_at
 from consensus_bench.scenario.flag_values import option_tables
 from consensus_bench.scenario.profile_tables import inlined, overridden
 from consensus_bench.scenario.shared_settings import DEFAULT_PROTOCOLS
+from consensus_bench.scenario.table_units import options_in_units, workload_in_units
 
 _NESTED: Final = ("workload", "options", "nemesis", "table", "vary")
 
@@ -34,6 +35,9 @@ def expand_shorthands(data: dict[str, Any], format_key: Callable[[str], str]) ->
             if is_table and key in table_at(data, name):
                 raise ConfigError(f"--set {name}.{key}={value}: {name}.{key} is given twice")
             set_entry(data, (name, key) if is_table else ("options", name, key), value)
+    for name, in_units in (("workload", workload_in_units), ("options", options_in_units)):
+        if isinstance(data.get(name), Mapping):
+            data[name] = in_units(data[name])
     return data
 
 
@@ -41,7 +45,7 @@ def _nest_workload(data: dict[str, Any], format_key: Callable[[str], str]) -> No
     """Move top-level workload keys into the workload table, overriding its entries."""
 
     def with_reads(table: Mapping[str, Any]) -> dict[str, Any]:
-        found = dict(table)
+        found = workload_in_units(table)
         if (percent := found.pop("read_percent", None)) is not None:
             if type(percent) not in (int, float) or not 0 <= percent <= 100:
                 raise ConfigError(f"{format_key('read_percent')} {percent!r}: must be a number between 0 and 100")

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.quantities import MS
 from consensus_bench.files.documents import read_document
 from consensus_bench.files.toml import MAX_BYTES
 from consensus_bench.inputs.disks.fio import read_fio
@@ -20,7 +21,6 @@ from consensus_bench.inputs.disks.samples import is_prometheus
 from consensus_bench.inputs.latency.notices import log_parsing
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.inputs.tabular.files import normalized
-from consensus_bench.inputs.tabular.numbers import float_or_nan
 from consensus_bench.simulation.percentiles import Percentiles
 
 PERCENTILES_KEY: Final = "fsync_percentiles_ms"
@@ -82,8 +82,9 @@ def _point(name: str, given: Any, are_quantiles: bool) -> tuple[float, float]:
         raise ConfigError(f"profile.{PERCENTILES_KEY}: {name!r} is not a percentile such as p50, p999, min or max")
     if isinstance(given, Mapping):
         raise ConfigError(f'profile.{PERCENTILES_KEY}.{name}: put a percentile with a dot in quotes, as in "p99.5"')
-    if not MIN_MS <= (ms := float_or_nan(str(given))) <= MAX_MS:
-        expected = "a number of milliseconds between 0.001 and 1,000,000"
+    ms = float(MS.amount(str(given)) or 0)
+    if not MIN_MS <= ms <= MAX_MS:
+        expected = "a time between 0.001 and 1,000,000 ms"
         raise ConfigError(f"profile.{PERCENTILES_KEY}.{name} = {given!r}: must be {expected}")
     return percentile, float(f"{ms:.12g}")
 

@@ -4,7 +4,6 @@ Its value is the name of a shipped profile, the path of a file, or a table of ov
 ``sites.SITE.KEY`` is equivalent to nested tables.
 """
 
-import math
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -12,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.quantities import unit_in_name
 from consensus_bench.files.input_records import is_recorded, recorded_values
 from consensus_bench.files.shell import quoted
 from consensus_bench.files.toml import parse_toml
@@ -46,9 +46,6 @@ _SITES: Final = "sites."
 _EXPECTED: Final = "a profile in TOML, the output of fio or pg_test_fsync, or a Prometheus histogram"
 _RESOLUTION: Final = 0.001
 """The smallest nonzero cost. The simulator stores times in whole nanoseconds, and per-byte costs in picoseconds."""
-_UNITS: Final = {
-    "ms": "milliseconds", "us": "microseconds", "ns": "nanoseconds", "mbps": "megabits per second", "kb": "kilobytes",
-}  # fmt: skip
 _MAXIMA: Final = {"fsync_cv": 10.0}
 
 
@@ -355,10 +352,11 @@ def _costs(table: Mapping[str, Any], where: str) -> dict[str, Any]:
 
 
 def _cost(key: str, given: Any, maximum: float) -> float:
-    value = float_or_nan(str(given))
+    unit = unit_in_name(key)
+    value = unit.parse(f"{key} =", str(given)) if unit else float_or_nan(str(given))
     if not (value == 0 or _RESOLUTION <= value <= maximum):
-        unit = f" of {_UNITS[suffix]}" if math.isnan(value) and (suffix := key.rpartition("_")[2]) in _UNITS else ""
-        raise ConfigError(f"{key} = {given!r}: must be 0 or a number{unit} between {_RESOLUTION} and {maximum:,.0f}")
+        bounds = f"{_RESOLUTION} and {maximum:,.0f} {unit.symbol if unit else ''}".rstrip()
+        raise ConfigError(f"{key} = {given!r}: must be 0 or a number between {bounds}")
     return value
 
 

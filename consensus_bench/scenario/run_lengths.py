@@ -6,13 +6,14 @@ instead.
 
 import math
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from typing import Any, Final
 
 from msgspec.structs import replace
 
+from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import has_groups
-from consensus_bench.inputs.tabular.numbers import float_or_nan
 from consensus_bench.measure.limits import Limit, parse_limits, samples_for
 from consensus_bench.measure.metrics.by_kind import split_kind
 from consensus_bench.measure.metrics.by_site import METRICS_BY_SITE, SAMPLES_PER_RUN
@@ -224,7 +225,6 @@ def _counted_share(limit: Limit, reads: float) -> float:
 def _limits_on_sites(lines: Iterable[str]) -> Iterable[Limit]:
     """Invalid limits are left for the command to report."""
     for line in lines:
-        name, _, value = line.partition("=")
-        protocol, _, measure = name.strip().rpartition(".")
-        if measure in METRICS_BY_SITE and not math.isnan(float_or_nan(value)):
-            yield from parse_limits([line], [measure], [protocol])
+        protocol = line.partition("=")[0].strip().rpartition(".")[0]
+        with suppress(ConfigError):
+            yield from parse_limits([line], METRICS_BY_SITE, [protocol])

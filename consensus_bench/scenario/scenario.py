@@ -6,7 +6,7 @@ Flags, keywords and TOML files all produce this structure. ``fields`` explains h
 import math
 import re
 from collections.abc import Callable, Collection, Mapping
-from functools import cache
+from functools import cache, partial
 from statistics import fmean
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, Literal, Self, TypeAlias, get_type_hints
 
@@ -14,6 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError
+from consensus_bench.contract.quantities import OPS, PERCENT
 from consensus_bench.inputs.workloads.sources import (
     WORKLOAD_KEYS,
     file_states_load,
@@ -180,14 +181,15 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         shared.ZONE_RTT, least=0, most=1000, always_saved=True, needs=(conditions.ZONES,))] = ZONE_RTT_MS
     load_rates: Annotated[Levels, Setting(
         "Sweep over these offered loads. Maximum throughput and downtime are measured only with 'auto'.",
-        "auto|off|OPS,...", "Sweeps", accepts="Sequence[float] | str", parse=flag_values.levels,
+        "auto|off|OPS,...", "Sweeps", accepts="Sequence[float] | str", parse=partial(flag_values.levels, OPS),
         fixed=f"{_NO_SWEEPS}: vary rate", always_saved=True)] = "auto"
     load_duration: Annotated[float, Setting(
         "Set the simulated time per offered load. With --load-rates auto, runs may be shorter.", "SECONDS", "Sweeps",
         above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True, needs=(conditions.LOAD_SWEEP,))] = 2.0
     conflict_levels: Annotated[Levels, Setting(
         "Sweep over these conflict percentages.", "auto|off|PERCENT,...", "Sweeps", accepts="Sequence[float] | str",
-        parse=flag_values.levels, fixed=f"{_NO_SWEEPS}: vary conflict", always_saved=True)] = "auto"
+        parse=partial(flag_values.levels, PERCENT), fixed=f"{_NO_SWEEPS}: vary conflict",
+        always_saved=True)] = "auto"
     conflict_duration: Annotated[float, Setting(
         "Set the simulated time per conflict level. With --conflict-levels auto, runs may be shorter.", "SECONDS",
         "Sweeps", above=0, most=MAX_DURATION_S, fixed=_NO_SWEEPS, always_saved=True, is_derived=True,

@@ -2,6 +2,7 @@
 
 from typing import Final, Literal
 
+from consensus_bench.contract.quantities import timeout_range_ms
 from consensus_bench.inputs.workloads.sizes import parse_size
 from consensus_bench.scenario import conditions, flag_values
 from consensus_bench.scenario.fields import Setting
@@ -62,9 +63,9 @@ OPTIONS: Final = Setting(
     repeated="set", aliases=("settings",), accepts="Mapping[str, Any] | Sequence[str]",
     parse=lambda _, value: flag_values.options_by_protocol(value), key="options")
 ELECTION_TIMEOUT: Final = Setting(
-    "Set every protocol's election timeout in ms.", "LOW,HIGH", "Protocols", name="election_timeout",
-    accepts="Sequence[float] | str", parse=flag_values.range_ms, default_text="1000,2000", key="election_timeout_ms",
-    type=tuple[float, float] | None)
+    "Set the range of every protocol's election timeout in ms. One time T means T,2T.", "LOW,HIGH", "Protocols",
+    name="election_timeout", accepts="Sequence[float | str] | float | str", parse=timeout_range_ms,
+    default_text="1000,2000", key="election_timeout_ms", type=tuple[float, float] | None)
 HEARTBEAT: Final = Setting(
     "Set every protocol's heartbeat interval.", "MS", "Protocols", name="heartbeat", default_text="100",
     key="heartbeat_ms", type=float)

@@ -11,6 +11,13 @@ from random import Random
 from typing import Any, Final, TypeAlias
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.quantities import (
+    BYTES,
+    FRACTION,
+    PERCENT,
+    Unit,
+    unit_in_name,
+)
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry
 from consensus_bench.inputs.latency.loading import load_topology
 from consensus_bench.inputs.workloads.sizes import parse_size
@@ -18,7 +25,7 @@ from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.migrations.removed import removal
 from consensus_bench.scenario.failover import Failover, is_failover
 from consensus_bench.scenario.fault_keys import fault_keys, varied_faults
-from consensus_bench.scenario.fields import Config
+from consensus_bench.scenario.fields import Config, as_text
 from consensus_bench.scenario.flag_values import split_target
 from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.profile_tables import NUMBER_KEYS, rebased
@@ -27,6 +34,7 @@ from consensus_bench.scenario.scenario import DEFAULT_SITES, FAULT_TYPES, MIN_RE
 from consensus_bench.scenario.site_timeouts import BY_SITE
 from consensus_bench.scenario.size_settings import SIZE_SETTINGS
 from consensus_bench.scenario.study import SETTINGS, StudyOptions
+from consensus_bench.scenario.table_units import options_in_units, workload_unit
 from consensus_bench.simulation.faults import Nemesis
 from consensus_bench.simulation.faults.kinds import KINDS
 from consensus_bench.simulation.faults.parsing import SHORT
@@ -77,7 +85,7 @@ def _values(key: str, given: Any) -> tuple[Value, ...]:
     if key in ("fault", "faults", "background") and any(map(_lists_faults, items)):
         raise ConfigError(f'vary {key}: separate the values with ";", as in --vary "{key}=none;crash:leader@5"')
     words = [_text(each) for word in items for each in _range(key, word) or [word]]
-    values: list[Value] = [_size(key, word) if key in SIZE_SETTINGS else _value(word) for word in words]
+    values = [varied_value(key, word) for word in words]
     if not values:
         raise ConfigError(f"vary {key}: has no value; expected values such as 1,10,100 or 0:50:10")
     values = _same_type(values)
@@ -85,6 +93,29 @@ def _values(key: str, given: Any) -> tuple[Value, ...]:
         if count > 1:
             raise ConfigError(f"vary {key}: {words[values.index(value)]} is given twice")
     return tuple(values)
+
+
+def varied_value(key: str, word: str) -> Value:
+    """Parse one value of the varied setting ``key``. A quantity is converted to the setting's own unit."""
+    unit = _unit_of(key)
+    if unit is BYTES:
+        return _size(key, word)
+    if unit is None:
+        return _value(word)
+    converted = unit.converted(f"vary {key}:", word)
+    return _value(converted if isinstance(converted, str) else as_text(converted))
+
+
+def _unit_of(key: str) -> Unit | None:
+    if key in SIZE_SETTINGS:
+        return BYTES
+    if key == "fault.rate":
+        return FRACTION
+    if site_of_share(key):
+        return PERCENT
+    if setting := StudyOptions.setting(key):
+        return setting.quantity
+    return workload_unit(key.removeprefix("workload.")) or unit_in_name(key)
 
 
 def _size(key: str, word: str) -> int:
@@ -142,8 +173,11 @@ def _value(word: str) -> Value:
 
 def _range(key: str, word: str) -> list[Value]:
     """Expand the inclusive range ``START:STOP:STEP``, or return [] if ``word`` is not a range."""
+    parts = word.split(":")
+    if len(parts) > 1 and _unit_of(key):
+        parts = [_text(varied_value(key, part)) for part in parts]
     try:
-        start, *more = map(Decimal, word.split(":"))
+        start, *more = map(Decimal, parts)
     except InvalidOperation:
         return []
     if not more:
@@ -329,13 +363,13 @@ def _change(key: str, value: Value, kind: type[Config]) -> dict[str, Any]:
     table, dot, option = split_target(key)
     if dot:
         change = {table: {option: value}}
-        return change if table in ("workload", "nemesis", "profile") else {"options": change}
+        return change if table in ("workload", "nemesis", "profile") else {"options": options_in_units(change)}
     setting = kind.setting(key)
     text = _text(value)
     if setting is None:
         is_read_mode = key == "reads" and text.isalpha()  # a number is the workload's share of reads
         is_workload = key in WORKLOAD_KEYS and not is_read_mode
-        return {"workload": {key: value}} if is_workload else {"options": {"*": {key: value}}}
+        return {"workload": {key: value}} if is_workload else {"options": options_in_units({"*": {key: value}})}
     if setting.repeated:
         return kind.stored({key: [] if text == "none" else [text] if _has_commas(key) else text.split(",")})
     return kind.stored({key: text if setting.parse else value})

@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from consensus_bench.contract import ConfigError, did_you_mean
+from consensus_bench.contract.quantities import MS
 from consensus_bench.files.shell import quoted
 from consensus_bench.measure.metrics.by_kind import variants
 from consensus_bench.measure.metrics.latency import Latencies
@@ -29,15 +30,10 @@ _COMPARE_ONLY_KEYS: Final = (
 
 
 def _parse_targets(name: str, lines: Any) -> Any:
-    form = "MEASURE=MS, such as p99_ms=300"
-    try:
-        return (
-            {key: float(ms) for key, ms in pairs(name, lines, form).items()}
-            if isinstance(lines, list | tuple)
-            else lines
-        )
-    except ValueError:
-        raise ConfigError(f"{name} {' '.join(map(str, lines))}: expected {form}") from None
+    targets = pairs(name, lines, "MEASURE=MS, such as p99_ms=300") if isinstance(lines, list | tuple) else lines
+    if not isinstance(targets, Mapping):
+        return targets
+    return {key: MS.parse(f"{name} {key} =", ms) if isinstance(ms, str) else ms for key, ms in targets.items()}
 
 
 class Throughput(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):

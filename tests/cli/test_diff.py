@@ -14,7 +14,7 @@ from click.testing import CliRunner
 from edited_folders import editable_copy, without_checksums
 from released import unpack
 from scipy.stats import ttest_rel
-from text_checks import mentions, numbers
+from text_checks import numbers
 
 import consensus_bench
 from consensus_bench.api.kinds import experiment
@@ -377,8 +377,7 @@ def test_limits_are_checked_per_site(before: Path) -> None:
     assert violations("mean_ms=110", "in_time_share=0.999") == []
     assert [line.split(":")[0] for line in violations("mean_ms=75")] == ["raft, eu-west-1", "epaxos, eu-west-1"]
     assert [line.split(":")[0] for line in violations("epaxos.mean_ms=75")] == ["epaxos, eu-west-1"]
-    [line] = violations("raft.in_time_share=1.5")
-    assert mentions(line, "raft", "in_time_share") and numbers(line) == [1, 1.5]
+    assert violations("mean_ms=0.075s", "in_time_share=100%") == violations("mean_ms=75")
 
 
 @pytest.mark.parametrize(

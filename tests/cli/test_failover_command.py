@@ -120,7 +120,7 @@ def test_a_scenario_file_matches_the_flags(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("args", "cause"),
     [
-        (("--election-timeout", "5"), "--election-timeout 5: expected LOW,HIGH"),
+        (("--election-timeout", "5,6,7"), "--election-timeout 5,6,7: expected LOW,HIGH"),
         (("--reroute", "us-east-1"), "--reroute us-east-1: expected SITE=SITE"),
         (("--fault", "crash:mars"), "mars"),
         (("--background", "lossy-link:mars|us-east-1"), "mars"),

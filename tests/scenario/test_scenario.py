@@ -63,7 +63,7 @@ def test_a_file_sets_every_part(tmp_path: Path) -> None:
         ("[workload]\ncleints = 3", ("key 'workload.cleints' is unknown", "did you mean 'clients'?")),
         ("workload = 'ycsb-x'", ("workload 'ycsb-x' is unknown",)),
         ("workload = 3", ("workload: ", "preset", "table")),
-        ("duration = 'long'", ("duration: expected float",)),
+        ("duration = 'long'", ("duration long: expected a time",)),
         ("duration = 0", ("duration = 0: must be above 0",)),
         ("duration = nan", ("duration = nan",)),
         ("warmup = 16", ("warmup = 16: ", " duration (16 s)")),

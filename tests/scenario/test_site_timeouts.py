@@ -72,7 +72,7 @@ def test_the_saved_scenario_and_command_name_the_site(tmp_path):
         ("raft+groups", by_site(us_west_2=LONG), "no election timeouts by site"),
         ("raft", by_site(eu_west_1=LONG), "no replica is there"),
         ("raft", by_site(us_west_2=LONG, Oregon=USUAL), "given twice"),
-        ("raft", by_site(us_west_2=2000), "LOW,HIGH"),
+        ("raft", by_site(us_west_2="1,2,3"), "LOW,HIGH"),
         ("raft", by_site(us_west_2="1000,inf"), "LOW,HIGH"),
         ("raft", by_site(us_west_2=[50, 100]), "heartbeat_ms"),
         ("raft", {"sites": {"us-west-2": {"heartbeat_ms": 5}}}, "only election_timeout_ms"),
