@@ -43,6 +43,8 @@ _FORMER_OPTIONS: Final[tuple[tuple[int, str, dict[str, Any]], ...]] = (
     (11, "raft-etcd", {"sync_in_loop": False}),
     (15, "raft-hashicorp", {"max_backoff_ms": 0.0}),
     (15, "atlas", {"f": 1}),
+    *((17, name, {"trailing_entries": 0}) for name in ("raft", "raft-hashicorp", "multi-paxos", "epaxos")),
+    (17, "raft-hashicorp", {"snapshot_interval_ms": 0.0}),
 )
 
 

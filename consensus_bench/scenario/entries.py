@@ -52,6 +52,7 @@ PREREQUISITES: dict[str, tuple[str, object]] = {
     "lease_ms": ("reads", "lease"),
     "periodic_quorum_check": ("check_quorum", True),
     "toq_slack_ms": ("toq", True),
+    "trailing_entries": ("snapshot_every", 0),
     "transfer_on_step_down": ("check_quorum", True),
 }
 """Options that take effect only if another option has the given value."""

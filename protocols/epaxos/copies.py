@@ -1,10 +1,10 @@
 """When an EPaxos replica needs a copy of the state, by the rule of Raft and Multi-Paxos.
 
 It needs one if it lacks the data from before the first instance (``Context.lacks_state``), and if it has missed more
-decisions than a leader would have retained: twice ``snapshot_every``. Its peers still have those decisions, because
-recoveries may need them (snapshots.py). To execute them would be to keep a log of unlimited length, which the other
-protocols are denied. So the replica pauses execution until a snapshot arrives. It still votes, and fetches the
-decisions meanwhile. A state that fits into one chunk is not worth this.
+decisions than a leader would have retained: ``trailing_entries``, or twice ``snapshot_every``. Its peers still have
+those decisions, because recoveries may need them (snapshots.py). To execute them would be to keep a log of unlimited
+length, which the other protocols are denied. So the replica pauses execution until a snapshot arrives. It still votes,
+and fetches the decisions meanwhile. A state that fits into one chunk is not worth this.
 
 As a follower forwards its requests to the leader, the replica meanwhile passes its own to the snapshot's sender.
 None of this affects safety: snapshots.py checks that a snapshot covers all that is executed here.
@@ -51,7 +51,7 @@ class Copies(State):
         elif not (epaxos.catch_up.gaps or epaxos.catch_up.in_flight):
             self.due = ()
             self.is_exempt = self.is_exempt and all(epaxos.reported[peer] == epaxos.no_deps for peer in epaxos.others)
-        elif not (self.is_exempt or epaxos.repair.lost_state) and epaxos.options.snapshot_every and is_state_large(ctx):
+        elif not (self.is_exempt or epaxos.repair.lost_state) and _retained(epaxos) and is_state_large(ctx):
             if epaxos.catch_up.in_flight and self._is_behind_log(epaxos) and (peers := _running_peers(epaxos)):
                 epaxos.graph.paused = True
                 self.source = peers[0]
@@ -59,7 +59,7 @@ class Copies(State):
             self.due = tuple([epaxos._highest_reported(row) for row in range(epaxos.cluster.size)])
 
     def _is_behind_log(self, epaxos: EPaxos) -> bool:
-        retained = 2 * epaxos.options.snapshot_every
+        retained = _retained(epaxos)
         missing = 0
         for row, last in enumerate(self.due):
             for number in epaxos.graph.numbering.between(row, epaxos.graph.executed_upto[row] + 1, last):
@@ -107,9 +107,16 @@ class Copies(State):
             ctx.send_unsynced(source, RepairFetch(_BEFORE_LOG))
 
 
+def _retained(epaxos: EPaxos) -> int:
+    """Return how many decisions a replica may miss without needing a copy, or 0 for any number."""
+    retained: int = 2 * epaxos.options.snapshot_every or epaxos.options.trailing_entries
+    return retained
+
+
 def _running_peers(epaxos: EPaxos) -> list[int]:
-    """Return the peers that are not suspected, nearest first."""
-    return [peer for peer in epaxos.cluster.nearest(epaxos.me)[1:] if not epaxos.suspected >> peer & 1]
+    """Return the peers that are not suspected, or have sent a message since they were, nearest first."""
+    silent = epaxos.suspected & ~epaxos.recently_active
+    return [peer for peer in epaxos.cluster.nearest(epaxos.me)[1:] if not silent >> peer & 1]
 
 
 def _peers_ahead(epaxos: EPaxos) -> list[int]:

@@ -85,7 +85,7 @@ def withhold(paxos: MultiPaxosCore, ctx: Context, peers: list[int], accept: Acce
 def send_withheld(paxos: MultiPaxosCore, ctx: Context, peer: int) -> None:
     """Send a peer the oldest commands that were withheld from it, as far as its credit and its link allow."""
     withheld = paxos.withheld_slots[peer]
-    withheld.skip_to(paxos.log.first)  # it will fetch a snapshot instead
+    withheld.skip_to(paxos._first_offered())  # it will fetch a snapshot instead
     while withheld.unsent and withheld.credit > 0:
         first, end = withheld.unsent[0]
         budget = min(withheld.credit, ctx.catch_up_room(peer))
@@ -122,13 +122,13 @@ def retransmit(paxos: MultiPaxosCore, ctx: Context) -> None:
 def serve_fetch(paxos: MultiPaxosCore, ctx: Context, source: int, first: int) -> None:
     """Send a peer that has lagged the slots from ``first`` on, unless they are on their way."""
     withheld = paxos.withheld_slots[source]
-    withheld.skip_to(paxos.log.first)
+    withheld.skip_to(paxos._first_offered())
     withheld.note_fetch(first)
     if withheld.is_next():
         withheld.credit = chunk_bytes(ctx, source)
     elif not withheld.is_in_flight():
         paxos._send_chosen(ctx, source, first)
-        if paxos.log.first <= first < paxos.slot_out:
+        if paxos._first_offered() <= first < paxos.slot_out:
             withheld.mark_resent(paxos._fitting(first, paxos.slot_out, chunk_bytes(ctx, source)))
     send_withheld(paxos, ctx, source)
 

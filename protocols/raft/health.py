@@ -74,8 +74,8 @@ def _is_nearly_up_to_date(raft: ExtendedRaft, ctx: Context, follower: int) -> bo
 
     The rest of the log does not count: flow control can hold back ever more of it for as long as a slow server leads.
     """
-    needs_snapshot = _last_sent(raft, follower) < raft.log.base_index or ctx.snapshot_in_flight(follower)
-    if needs_snapshot or raft.progress[follower].state == PROBE:
+    is_behind_log = _last_sent(raft, follower) + 1 < raft.snapshots.first_offered(raft)
+    if is_behind_log or ctx.snapshot_in_flight(follower) or raft.progress[follower].state == PROBE:
         return False
     voters = [server for server in raft.others if raft.membership.includes(server)]
     sent = [_last_sent(raft, voter) for voter in voters]

@@ -57,4 +57,6 @@ def _drawn(random: Random, timing: Timing) -> dict[str, Any]:
         "commit_notice_ms": random.choice((0.0, timing.heartbeat_ms)),
         **{name: random.random() < 0.5 for name in (*_ETCD_SWITCHES, *_LEADER_CHANGES, *_DISK_WAITS)},
         "max_backoff_ms": random.choice((0.0, max(10.0, timing.timeout_ms[0]))),
+        "snapshot_interval_ms": random.choice((0.0, 30_000.0)),  # with a shorter one, a copy may loop by design
+        "trailing_entries": random.choice((0, 5000)),  # of Multi-Paxos and EPaxos too; sizes.py draws few
     }

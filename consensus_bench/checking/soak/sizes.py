@@ -98,7 +98,8 @@ class CopyDraws:
             options["first_members"] = len(peers)
             first = kinds.ChangeMembers(target="leader", at=self._time(at), members="+".join(self._sites))
         elif cause == "compacted log":
-            options["snapshot_every"] = 5
+            trails = accepts_option(self._protocol.options_type, "trailing_entries", 5)
+            options["trailing_entries" if trails and not options["snapshot_every"] else "snapshot_every"] = 5
             down = 10.0
             first = kinds.Crash(target=receiver, at=self._time(at), duration=self._time(down))
         else:
