@@ -24,3 +24,9 @@ class QuorumSizes(msgspec.Struct, frozen=True):
 def replicas_in(options: Any, role: str) -> tuple[int, ...]:
     """Return the replicas that the option ``role`` lists. A user's protocol may use that name for another setting."""
     return tuple(option_value(options, role, ()))
+
+
+def spare_replicas(options: Any, size: int) -> tuple[int, ...]:
+    """Return the replicas that have no role, and no data, until a membership change adds them."""
+    learners = replicas_in(options, "learners")
+    return tuple([r for r in range(option_value(options, "first_members", 0) or size, size) if r not in learners])

@@ -27,6 +27,7 @@ from consensus_bench.checking.random_runs import (
     Faults,
     Load,
     RandomRun,
+    Replacements,
     Scheduler,
     ScheduleViolated,
     Splits,
@@ -42,6 +43,7 @@ FAULT_PROFILES: dict[str, tuple[type[RandomRun[Any]], AnyFaults | None, Load | N
     "episodes": (Episodes, None, None),
     "splits": (Splits, None, None),
     "comebacks": (Comebacks, None, None),
+    "replacements": (Replacements, None, None),
     "elections": (
         Scheduler,
         Faults(
@@ -99,7 +101,7 @@ FAULT_PROFILES: dict[str, tuple[type[RandomRun[Any]], AnyFaults | None, Load | N
     ),
 }
 """The scheduler, fault rates and load of each kind of random run. None selects the scheduler's default."""
-_ANY_PROTOCOL = [name for name in FAULT_PROFILES if name not in ("splits", "comebacks")]
+_ANY_PROTOCOL = [name for name in FAULT_PROFILES if name not in ("splits", "comebacks", "replacements")]
 SEEDS = 300
 """The number of seeds to try for each fault profile."""
 OUTDATED_MUTANT_ERRORS = (AttributeError, NameError, TypeError)
@@ -138,7 +140,7 @@ def test_settings_are_valid_for_the_declared_cluster_size() -> None:
 COSTLY = {
     "epaxos_recovery_mutants", "swift_raft_mutants", "AcceptsBelowItsPromise", "IgnoresPossibleFastCommit",
     "IgnoresUnknownDependencies", "IgnoresHigherSeqDependencies", "IgnoresPromises", "ProposesLowestBallotValue",
-    "ServesDuringRecovery", "CommitsStaleAcceptedValue",
+    "ServesDuringRecovery", "CommitsStaleAcceptedValue", "EPaxosRejoinsWithoutState",
 }  # fmt: skip
 """The modules and mutants whose killing runs are too long for the fast tier."""
 

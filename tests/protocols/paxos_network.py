@@ -33,6 +33,7 @@ class Network:
         size: int = 3,
         first_leader: int | None = None,
         start_ns: int = 0,
+        large_state: bool = False,
         **settings: Any,
     ) -> None:
         self.now_ns = start_ns
@@ -47,6 +48,7 @@ class Network:
             draw=lambda low_ns, high_ns: low_ns,
             answered=lambda replica, command, result: self.responses.append((replica, command)),
             clock=lambda replica: self.now_ns,
+            large_state=large_state,
         )
         self.world.start()
         self._sync()

@@ -47,6 +47,9 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         "Allow this many crashes in total, each followed by a restart.", "COUNT", "Faults", common=True, least=0)] = 0
     damages: Annotated[int, Setting(
         "Allow this many of the crashes to erase the disk or corrupt a record.", "COUNT", "Faults", least=0)] = 0
+    large_state: Annotated[bool, Setting(
+        "Begin with data that a new member, or a replica with an erased disk, must first get as a snapshot.", "",
+        "Faults")] = False
     orders: Annotated[tuple[str, ...], Setting(
         "Allow a leadership transfer (hand-over:REPLICA) or a membership change (members:REPLICA,...) to be requested "
         "once, at any replica (repeatable).", "ORDER", "Faults", repeated="order")] = ()

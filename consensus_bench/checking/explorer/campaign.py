@@ -98,8 +98,8 @@ def explore(
     """Model-check the protocol ``spec`` within ``bounds``, exhaustively or by random ``walks``.
 
     With ``after=(trace, n)`` the search starts from the state after the first n steps. It then takes the replicas,
-    initial leader, commands and options from the trace; ``settings`` override those options. Raises ``ConfigError`` for
-    an invalid configuration.
+    initial leader, commands, large state and options from the trace; ``settings`` override those options. Raises
+    ``ConfigError`` for an invalid configuration.
     """
     campaign = campaign_of(spec, bounds, settings or {}, properties, after)
     search = campaign.search()
@@ -121,8 +121,11 @@ def campaign_of(
 ) -> Campaign:
     """Combine the arguments of ``explore``."""
     if after is not None:
-        settings = {**after[0].options, **settings}
-        bounds = msgspec.structs.replace(bounds, replicas=after[0].replicas, first_leader=after[0].first_leader)
+        trace, _ = after
+        settings = {**trace.options, **settings}
+        bounds = msgspec.structs.replace(
+            bounds, replicas=trace.replicas, first_leader=trace.first_leader, large_state=bool(trace.large_state)
+        )
     bounds.validate()
     return Campaign(spec, bounds, settings, tuple(properties), after)
 

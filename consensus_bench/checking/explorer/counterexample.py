@@ -50,8 +50,9 @@ def execute(search: Search, events: Sequence[Event], record_trace: bool = False)
     prefix = () if search.prefix is None else search.prefix.events
     own_at_once = search.bounds.own_messages == "at-once"
     execution = Execution(
-        search.protocol, search.options, search.cluster, search.nodes.commands, own_at_once, record_trace
-    )
+        search.protocol, search.options, search.cluster, search.nodes.commands, own_at_once, record_trace,
+        large_state=search.bounds.large_state,
+    )  # fmt: skip
     execution.start()
     happened = run_possible(execution, (*prefix, *events))
     return execution, happened[len(prefix) :]

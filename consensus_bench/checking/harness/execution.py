@@ -73,6 +73,7 @@ class Execution(Observer):
         own_at_once: bool = True,
         record_trace: bool = True,
         check_invariants: bool = False,
+        large_state: bool = False,
     ) -> None:
         self.protocol = protocol
         self._options = options
@@ -83,6 +84,8 @@ class Execution(Observer):
         self.envelopes: list[Envelope] = []
         self.messages: list[Message] = []
         """Message objects; envelope ``number`` carries ``messages[number - 1]``."""
+        self._by_link: defaultdict[tuple[int, int, type], list[int]] = defaultdict(list)
+        """The numbers of the envelopes, by sender, receiver and type of message."""
         self.violation: Violation | None = None
         self.cut_short: set[int] = set()
         """The numbers of the steps that violated a property. Their effects after the violation were skipped."""
@@ -90,6 +93,7 @@ class Execution(Observer):
         """The local clock of the replica that takes the current step."""
         self.world = World(
             protocol, options, cluster, lambda low_ns, _: low_ns, self._on_response, lambda _: self._clock_ns, self,
+            large_state,
         )  # fmt: skip
         self.world.replied = self._on_reply
         self._replies: dict[Reply, ClientReply] = {}
@@ -147,9 +151,8 @@ class Execution(Observer):
     def _find(self, source: int, to: int, message: Message) -> int:
         """Return the number of the first undelivered envelope with ``message``, or of the last if all are delivered."""
         found = [
-            e.number for e, m in zip(self.envelopes, self.messages, strict=True)
-            if e.source == source and e.to == to and type(m) is type(message) and m == message
-            and (source != to or e.number > self._sent_before_crash[to])
+            number for number in self._by_link[source, to, type(message)]
+            if self.messages[number - 1] == message and (source != to or number > self._sent_before_crash[to])
         ]  # fmt: skip
         if not found:
             raise NotEnabled(f"replica {source} has not sent {show(message)} to replica {to}")
@@ -166,6 +169,7 @@ class Execution(Observer):
             first_leader=self.world.cluster.first_leader,
             delay_ns=self.world.cluster.delay_ns,
             write_ns=self.world.cluster.write_ns or msgspec.UNSET,
+            large_state=self.world.large_state is not None or msgspec.UNSET,
             commands=self._commands,
             violation=violation,
             length=length_of(self.steps),
@@ -375,6 +379,7 @@ class Execution(Observer):
                 )
             )
             self.messages.append(message)
+            self._by_link[source, to, type(message)].append(number)
             self._effects["sent"].append(number)
             if source == to:
                 self._self_addressed.append(number)

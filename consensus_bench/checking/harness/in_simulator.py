@@ -5,6 +5,7 @@ timeouts, crashes, disk stalls and clock readings. CPU, disk and network delays 
 0 in trace order.
 """
 
+from bisect import insort
 from collections.abc import Callable, Collection
 from typing import Any, Final
 
@@ -13,9 +14,10 @@ import msgspec
 from consensus_bench.checking.harness.events import NO_EXCEPTION, OWN_INVARIANTS, damaged
 from consensus_bench.checking.harness.execution import Execution, attempted, linearizability_violation
 from consensus_bench.checking.harness.formatting import show
+from consensus_bench.checking.harness.large_state import STATE_BYTES
 from consensus_bench.checking.harness.replay import replay
 from consensus_bench.checking.harness.trace import Trace, TraceStep, Violation
-from consensus_bench.contract import Command, ConfigError, PropertyViolated, Replica, TimerName
+from consensus_bench.contract import LOST, Command, ConfigError, PropertyViolated, Replica, TimerName
 from consensus_bench.contract.registry import find_protocol, make_options
 from consensus_bench.contract.state import freeze
 from consensus_bench.simulation.disk import Disk
@@ -68,13 +70,14 @@ class _Envelope(msgspec.Struct, frozen=True):
 class _ScriptedContext(SimulatorContext):
     """A simulator context that leaves all timing to the trace, like that of the harness."""
 
-    __slots__ = ()
+    __slots__ = ("large_state",)
+    large_state: bool
 
     def load(self) -> None:
         return None
 
     def state_bytes(self) -> int:
-        return 0
+        return STATE_BYTES if self.large_state else 0
 
     def block_on_sync(self, least_ns: int) -> None:
         return
@@ -99,7 +102,9 @@ class ScriptedMachine(Machine):
         disk.sample = lambda: 0 if self.disk_working else NEVER_NS
 
     def new_context(self) -> SimulatorContext:
-        return _ScriptedContext(self, self.clock)
+        context = _ScriptedContext(self, self.clock)
+        context.large_state = bool(self.world.trace.large_state)
+        return context
 
     def set_timer(self, name: Any, low_ns: int, high_ns: int, now: int) -> None:
         """Mark the timer as armed without scheduling it."""
@@ -173,7 +178,8 @@ class ScriptedWorld(World):
     def _build(self) -> None:
         self.cluster = msgspec.structs.replace(self.cluster, clients=())
         self.verifier = ScriptedVerifier(self)
-        self.transfers.emptied.clear()  # in the harness, spare servers have the state
+        if not self.trace.large_state:
+            self.transfers.emptied.clear()
         super()._build()
 
     def _machine(self, me: int) -> Machine:
@@ -248,6 +254,8 @@ class ScriptedWorld(World):
                 link.reconnect()
         elif step.kind == "restart":
             machine.disk.stored = damaged(dict(machine.disk.contents()), given)
+            if self.trace.large_state and given is LOST:
+                self.transfers.emptied.add(machine.me)
             machine.restart(self.new_replica(machine.me))
         elif step.kind == "timer":
             if given not in machine.armed():
@@ -260,7 +268,9 @@ class ScriptedWorld(World):
                 raise ConfigError(f"step {step.number}: the simulator has not sent these replies")
             self._responses.setdefault((given.command.client, given.command.sequence), (given.result, step.number))
         elif step.kind == "request":
-            self._invoked.setdefault((given.client, given.sequence), step.number)
+            is_new = self._invoked.setdefault((given.client, given.sequence), step.number) == step.number
+            if self.trace.large_state and is_new and given.kind == "get":
+                insort(self.transfers.reads[given.client], given.sequence)
             self.schedule(Delivery(machine.request_callback, Incarnation(-1), 0, 0, given), NORMAL, 0)
         else:
             self._deliver(machine, step.number, given)

@@ -9,7 +9,7 @@ from consensus_bench.checking.harness.events import Event, NotEnabled
 from consensus_bench.checking.harness.execution import Execution, length_of
 from consensus_bench.checking.harness.formatting import show, show_command
 from consensus_bench.checking.harness.trace import Envelope, Response, Trace
-from consensus_bench.contract import Cluster, Command, ConfigError, Replica, TimerName
+from consensus_bench.contract import LOST, Cluster, Command, ConfigError, Replica, TimerName
 from consensus_bench.contract.registry import find_protocol, make_options
 
 NOTHING: frozenset[str] = frozenset()
@@ -26,7 +26,7 @@ class ManualNetwork:
 
     ``spec`` is the protocol's name or FILE.py:CLASS, and ``settings`` are its options. ``commands`` are what clients
     may submit, by default the writes x=1 and x=2. Writes are durable at once, self-addressed messages arrive
-    immediately, and a timer fires only when you say so.
+    immediately, and a timer fires only when you say so. With ``large_state``, an empty replica needs a snapshot.
 
     A move that violates a safety property raises ``ViolationFound``. An impossible move raises ``ConfigError`` if
     ``strict``. Otherwise it is skipped, with a warning unless ``warn`` is false. Use ``strict`` in tests, which could
@@ -42,12 +42,14 @@ class ManualNetwork:
         *,
         strict: bool = False,
         warn: bool = True,
+        large_state: bool = False,
     ) -> None:
         protocol = find_protocol(spec)
         self.spec = spec
         self.settings = settings or {}
         self.commands = tuple(commands)
-        self.execution = Execution(protocol, make_options(protocol, self.settings, size), Cluster(size), commands)
+        options = make_options(protocol, self.settings, size)
+        self.execution = Execution(protocol, options, Cluster(size), commands, large_state=large_state)
         self.execution.start()
         self._strict = strict
         self._warn = warn
@@ -107,6 +109,10 @@ class ManualNetwork:
     def crash(self, replica: int) -> None:
         """Crash a replica and restart it from its disk."""
         self._take(Event("crash", replica))
+
+    def lose_disk(self, replica: int) -> None:
+        """Crash a replica and restart it with an empty disk."""
+        self._take(Event("crash", replica, LOST))
 
     def deliver(self, source: int, to: int, kind: str, nth: int | None = None) -> None:
         """Deliver the oldest message of type ``kind`` in flight from ``source`` to ``to``, or the ``nth`` one sent."""

@@ -135,7 +135,10 @@ def own_at_once(trace: Trace) -> bool:
 
 def _new_execution(trace: Trace, protocol: type[Replica], options: Options, at_once: bool = True) -> Execution:
     check_invariants = trace.violation is not None and trace.violation.property == DURABILITY
-    return Execution(protocol, options, trace.cluster, trace.commands, at_once, check_invariants=check_invariants)
+    return Execution(
+        protocol, options, trace.cluster, trace.commands, at_once,
+        check_invariants=check_invariants, large_state=bool(trace.large_state),
+    )  # fmt: skip
 
 
 def _counterpart(execution: Execution, trace: Trace, number: int) -> int:

@@ -153,6 +153,7 @@ def _record_and_minimize(violated: ScheduleViolated, compares_results: bool) -> 
         commands=tuple(journal.commands),
         clocks_ns=tuple(journal.clocks_ns),
         check_invariants=violated.name == DURABILITY,
+        large_state=run.large_state,
     )
     # A trace checks linearizability at each response, so it may show the stale read that an invariant anticipated.
     wanted = {violated.name, LINEARIZABILITY} if violated.name == DURABILITY else {violated.name}
@@ -177,7 +178,7 @@ def _minimize(stage: ExecutionConfig, events: list[Event], wanted: set[str]) -> 
 
 
 def _simplify(stage: ExecutionConfig, events: list[Event]) -> tuple[ExecutionConfig, list[Event]]:
-    """Drop unused commands, and reset the options and clock readings that the violation does not depend on."""
+    """Drop unused commands, and reset the options, large state and clock readings that the violation does not need."""
     submitted = {event.argument for event in events if event.kind == "request"}
     stage = msgspec.structs.replace(
         stage, commands=tuple(command for command in stage.commands if command in submitted)
@@ -191,6 +192,9 @@ def _simplify(stage: ExecutionConfig, events: list[Event]) -> tuple[ExecutionCon
             continue
         simpler = msgspec.structs.replace(stage, options=options)
         stage = simpler if _same_violation(stage, simpler, events, events) else stage
+    stateless = msgspec.structs.replace(stage, large_state=False)
+    if stage.large_state and _same_violation(stage, stateless, events, events):
+        stage = stateless
     frozen_clocks = msgspec.structs.replace(stage, clocks_ns=())
     frozen_events = [msgspec.structs.replace(event, clock_ns=0) for event in events]
     if _same_violation(stage, frozen_clocks, events, frozen_events):
