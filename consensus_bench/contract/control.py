@@ -10,6 +10,8 @@ from consensus_bench.contract.values import Key, Message, ReplicaId
 
 OPERATOR: Final = -1
 """The ``source`` of admin commands (``HandOver``, ``ChangeMembers``)."""
+LEADERSHIP_CHANGED: Final = "leadership has changed"
+"""The reason with which a leader that steps down aborts a membership change. The simulator repeats it at the next."""
 
 
 class Snapshot(Message, frozen=True, gc=False):

@@ -23,7 +23,7 @@ from consensus_bench.contract.registry import (
 from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.scenario import site_timeouts
 from consensus_bench.scenario.fault_support import (
-    check_host_faults,
+    check_disk_faults,
 )
 from consensus_bench.scenario.fields import as_text
 from consensus_bench.scenario.measured_disks import PERCENTILES_KEY
@@ -76,7 +76,7 @@ def resolve_entries(scenario: Scenario, topology: Topology, sites: Sequence[str]
             raise ConfigError(f"protocol '{label}' is named twice: add a label, such as {label}-2={spec}")
         if protocol.decides == "single":
             raise ConfigError(f"protocol '{label}' decides a single command: it cannot serve a workload")
-        check_host_faults(scenario, label, protocol)
+        check_disk_faults(scenario, label, protocol)
 
         options = _entry_options(scenario, label, protocol, topology, sites, named)
         found[label] = ProtocolEntry(label, spec, options)

@@ -196,7 +196,10 @@ class Failover(Scenario, frozen=True, kw_only=True, forbid_unknown_fields=True):
         first_ends_s = [(fault.time_ns("at") + fault.time_ns("duration")) / NS_PER_S for fault in faults]
         times_s = (*starts_s, *first_ends_s, *map(last_end_s, faults))
         last_s = max([_USUAL_END_S, *(at for at in times_s if at <= _LATEST_S)])
-        return duration + math.ceil(last_s - _USUAL_END_S)
+        needed_s = duration + math.ceil(last_s - _USUAL_END_S)
+        background_s = [fault.time_ns("at") / NS_PER_S for fault in self.background]
+        missed_s = [at for at in background_s if needed_s <= at <= _LATEST_S]  # such as one during a long copy
+        return duration + math.ceil(max([last_s, *missed_s]) - _USUAL_END_S)
 
     def trace_duration(self) -> float:
         """The default ``duration`` if the workload is a trace. A trial replays only the beginning of a long trace."""

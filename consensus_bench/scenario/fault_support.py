@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from consensus_bench.contract import ConfigError, Replica
+from consensus_bench.contract.overrides import PREFIX
 from consensus_bench.inputs.notices import Doubt
 from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.scenario import Scenario
@@ -12,19 +13,24 @@ from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
 
 
-def check_host_faults(scenario: Scenario, label: str, protocol: type[Replica]) -> None:
-    """Raise ``ConfigError`` if ``protocol`` runs in a host and ``scenario`` damages a disk, or if a fault leaves a
-    replica without a large state that the protocol cannot copy."""
+def check_disk_faults(scenario: Scenario, label: str, protocol: type[Replica]) -> None:
+    """Raise ``ConfigError`` if ``scenario`` damages or empties a disk, and ``protocol`` cannot come back from that.
+
+    A user's own class may lose its disk without a repair, because seeing it fail is a use.
+    """
     for name, fault in possible_faults(scenario).items():
         if protocol.host_spec and _damages_disk(fault):
             raise ConfigError(f"fault '{name}': {label} runs in a host, which cannot restart from a damaged disk")
+        if _loses_disk(fault) and not protocol.repairs_disks and protocol.__module__.startswith(f"{PREFIX}protocols."):
+            raise ConfigError(f"fault '{name}': {label} cannot repair a lost disk; leave it out of --protocols")
         if is_large(scenario.state_size) and not protocol.copies_state and _needs_copy(fault, protocol):
             raise ConfigError(f"fault '{name}': {label} cannot copy the state to an empty replica; use --state-size 0")
 
 
 def _needs_copy(fault: Fault, protocol: type[Replica]) -> bool:
+    """Whether ``fault`` leaves a replica empty that ``protocol`` would bring back."""
     adds_members = isinstance(fault, ChangeMembers) and ADMIN_MESSAGES[ChangeMembers] in protocol.messages
-    return adds_members or (isinstance(fault, Crash) and fault.disk == "lose")
+    return adds_members or (_loses_disk(fault) and protocol.repairs_disks)
 
 
 def check_admin_commands(faults: Sequence[Fault], entries: Sequence[ProtocolEntry]) -> None:
@@ -54,7 +60,11 @@ def possible_faults(scenario: Scenario) -> dict[str, Fault]:
 
 
 def _damages_disk(fault: Fault) -> bool:
-    return isinstance(fault, DiskFault) or (isinstance(fault, Crash) and fault.disk == "lose")
+    return isinstance(fault, DiskFault) or _loses_disk(fault)
+
+
+def _loses_disk(fault: Fault) -> bool:
+    return isinstance(fault, Crash) and fault.disk == "lose"
 
 
 def _ignoring(fault: Fault, entries: Sequence[ProtocolEntry]) -> list[str]:

@@ -1,5 +1,7 @@
 """The setting ``state_size``: its default, its saved form, and what refuses it."""
 
+from pathlib import Path
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -11,6 +13,7 @@ from consensus_bench.inputs.workloads.sizes import parse_size
 from consensus_bench.lab.manifest import manifest_settings
 from consensus_bench.migrations.scenarios import SCENARIO_VERSION
 from consensus_bench.report.common.setup.conditions import run_lines
+from consensus_bench.scenario.fault_support import unsupported_faults
 from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.run_list import plan
 from consensus_bench.scenario.scenario import Scenario, make_scenario
@@ -66,12 +69,22 @@ def test_a_bad_size_is_refused(size):
         make_scenario({"state_size": size})
 
 
+@pytest.mark.parametrize("size", ["0", "1GB"])
 @pytest.mark.parametrize("protocol", ["atlas", "mencius"])
-def test_a_lost_disk_is_refused_if_the_protocol_cannot_copy_the_state(protocol):
-    given = {"protocols": [protocol], "state_size": "1GB"}
-    assert prepare(make_scenario({**given, "faults": ["crash:Dublin@2+1"]})).scenario.state_size == 1 << 30
-    with pytest.raises(ConfigError, match="cannot copy the state"):
-        prepare(make_scenario({**given, "faults": ["crash:Dublin@2+1,disk=lose"]}))
+def test_a_lost_disk_is_refused_at_any_size_for_a_shipped_protocol_without_repair(protocol, size):
+    given = {"protocols": ["raft", protocol], "state_size": size}
+    prepare(make_scenario({**given, "faults": ["crash:Dublin@2+1"]}))
+    lost = {**given, "faults": ["crash:Dublin@2+1,disk=lose"]}
+    with pytest.raises(ConfigError, match=f"{protocol} cannot repair a lost disk"):
+        prepare(make_scenario(lost))
+    prepare(make_scenario({**lost, "protocols": ["raft"]}))
+
+
+@pytest.mark.parametrize("size", ["0", "1GB"])
+def test_a_users_protocol_without_repair_may_lose_its_disk(size):
+    own = f"{Path(__file__).parents[2] / 'docs/examples/mini_raft.py'}:MiniRaft"
+    setup = prepare(make_scenario({"protocols": [own], "state_size": size, "faults": ["crash:Dublin@2+1,disk=lose"]}))
+    assert len(list(unsupported_faults(setup.scenario, setup.entries))) == 1
 
 
 @pytest.mark.parametrize(
