@@ -69,14 +69,15 @@ LATENCY: Final = {
 OVER_ALL_RUNS: Final = {
     "silence_ms": _on_availability(TIME, "Longest time without any response"),
     "site_silence_ms": _on_availability(TIME, "Longest time without a response at one site"),
-    "outage_ms": _on_availability(TIME, "Longest gap, all sites"),
-    "site_outage_ms": _on_availability(TIME, "Longest gap at one site"),
+    "outage_ms": _on_availability(TIME, "Longest outage, all sites"),
+    "site_outage_ms": _on_availability(TIME, "Longest outage at one site"),
     "longest_wait_ms": _on_availability(TIME, "Longest wait of an operation"),
     "unanswered": _on_availability(FAILURES, "Operations without a response"),
+    "failed": _on_availability(FAILURES, "Failed requests per run", 1),
     "given_up": _on_availability(FAILURES, "Abandoned operations"),
     **TOLERANCE,
 }
-"""Their maxima and totals."""
+"""The scores of a comparison's main runs that are a maximum, a total or a mean over all of them."""
 FURTHER_LATENCY: Final = _labelled(LATENCY_COLUMNS)
 """The scores that only a study has."""
 
@@ -134,7 +135,8 @@ FAULT: Final = {
     },
     **dict.fromkeys(("outages_p50", "down_share_p50", "delayed_share", "delayed_ops_share", "stalled_trials"), COST),
     **metrics_in(TOLERANCE),
-    "latency_rise_ms": TIME,
+    **dict.fromkeys(("latency_rise_ms", "mean_meanwhile_ms", "fault_site_mean_meanwhile_ms"), TIME),
+    **dict.fromkeys(("failed", "failed_p50", "failed_p95", "failed_max"), FAILURES),
     "leader_changes": FAILURES,
     "trials": MERIT,
 }
@@ -148,7 +150,7 @@ OF_SWEEPS: Final = {
     **dict.fromkeys((*MAXIMA, "max_throughput_thrifty_ops", "max_throughput_forwarded_ops"), RATE),
     **dict.fromkeys(("failover_crashed_site_wait_ms", "failover_own_workload_ms"), TIME),
     **{f"{time}_{name}_ms": TIME for time, name in product(("downtime", "longest_wait"), ("p50", "p95"))},
-    **{name: FAULT[name] for name in ("average_downtime_p50_ms", "latency_rise_ms")},
+    **{name: FAULT[name] for name in ("average_downtime_p50_ms", "latency_rise_ms", "failed_p50")},
 }
 """The scores that a comparison has only with its default sweeps, besides the columns of its scorecard."""
 

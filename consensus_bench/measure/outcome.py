@@ -13,8 +13,9 @@ from consensus_bench.measure.metrics.backlog import Backlog
 from consensus_bench.measure.metrics.lag import Lag
 from consensus_bench.measure.metrics.latency import Latencies
 from consensus_bench.measure.metrics.outage import Outage
+from consensus_bench.measure.metrics.periods import Periods
 from consensus_bench.measure.operations import Operations
-from consensus_bench.measure.repeats import Periods, Term
+from consensus_bench.measure.repeats import Term
 from consensus_bench.measure.run import Run
 from consensus_bench.measure.steady_state import Service
 from consensus_bench.measure.windows import FullestWindows
@@ -51,7 +52,7 @@ class Numbers(msgspec.Struct, frozen=True):
     by_share: dict[str, dict[str, float]] = {}
     """If the run has ``shares``, the "commit" and "execute" latencies with the sites weighted by their shares."""
     duration_s: float | None = None
-    """When the load ended. A trial may end earlier than planned after a recovery, or later for a catch-up."""
+    """When the load ended. A trial may end early after a recovery, or late for a catch-up or a backlog."""
     group_elections: list[tuple[int, int, int]] = []
     """With groups, the time in ns, group and winner of each election. ``elections`` are the reference group's."""
     diagnosis: Diagnosis = Diagnosis()
@@ -119,6 +120,10 @@ class FaultImpact(msgspec.Struct, frozen=True):
     """The lowest latency at each client site that got a response."""
     catch_up: CatchUp | None = None
     """Set if a replica returned from the fault, or joined. A live run does not measure it."""
+    had_backlog: bool = False
+    """Whether requests queued for a second at a replica that had no fault at the time."""
+    key_waits_ms: dict[str, float] = {}
+    """By client site, the longest wait for a key that awaited a recovery, or 0."""
 
 
 class Outcome(msgspec.Struct, frozen=True):

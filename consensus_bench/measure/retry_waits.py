@@ -24,12 +24,14 @@ if TYPE_CHECKING:
 
 _USUAL_MS: Final = 200.0
 """The usual client timeout of a repeated trial. Slow operations get a longer one."""
+_DRAIN_S: Final = 1.0
+"""The repeat's load ends with the trial's outage. Its last requests get this long to show that it is over."""
 
 
 def with_retry_waits(trial: Run, outcome: Outcome, stop: Callable[[], bool] = bool) -> Outcome:
     """Add how much sooner each site recovers in the repeat. A violation in the repeat becomes the trial's outcome."""
     impact = outcome.impact
-    if impact is None or impact.overloaded or _adds_nothing(trial, impact):
+    if impact is None or _adds_nothing(trial, impact):
         return outcome
     timeout_ms = _short_timeout_ms(trial, impact)
     sites = [site for site in trial.sites if timeout_ms < _downtime_ms(trial, impact, site) < math.inf]
@@ -38,7 +40,7 @@ def with_retry_waits(trial: Run, outcome: Outcome, stop: Callable[[], bool] = bo
 
     world = world_of(as_prolonged(trial, impact.duration_s))
     world.stop_ns = _end_ns(trial, impact, sites)
-    world.settings = replace(world.settings, duration_s=world.stop_ns / NS_PER_S, drain_s=0.0)
+    world.settings = replace(world.settings, duration_s=world.stop_ns / NS_PER_S, drain_s=_DRAIN_S)
     world.env.spawn(_shorten_timeout(world, impact.fault_ns, timeout_ms))
     repeat = run_and_check(world, stop)
     if repeat.violated:
@@ -55,7 +57,10 @@ def with_retry_waits(trial: Run, outcome: Outcome, stop: Callable[[], bool] = bo
 
 
 def _adds_nothing(trial: Run, impact: FaultImpact) -> bool:
-    """The first trials show the usual wait. A later one matters only if a client at a surviving site had to retry."""
+    """Earlier retries can only add to a backlog. Otherwise the first trials show the usual wait, and a later one
+    matters only if a client at a surviving site had to retry."""
+    if impact.overloaded or impact.had_backlog:
+        return True
     surviving = [site for site in trial.sites if site not in impact.fault_sites]
     return trial.is_extra and not any(impact.outages[site].retried for site in surviving or trial.sites)
 
@@ -73,7 +78,7 @@ def _downtime_ms(trial: Run, impact: FaultImpact, site: str) -> float:
 
 
 def _end_ns(trial: Run, impact: FaultImpact, sites: list[str]) -> int:
-    """A single crash or pause has one outage. Under other faults, the repeat's longest gap may come at any time."""
+    """A single crash or pause has one outage. Under other faults, the repeat's longest outage may come at any time."""
     settings = trial.settings
     end_ns = round((impact.duration_s or settings.duration_s) * NS_PER_S)
     fault, *background = settings.faults

@@ -2,7 +2,7 @@
 
 import json
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from itertools import product
 from os import PathLike
@@ -16,8 +16,8 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.tabular.writing import open_csv
 from consensus_bench.measure.metrics.breakdown import Breakdown, breakdown
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed
-from consensus_bench.measure.metrics.gaps import outages_ms
 from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
+from consensus_bench.measure.metrics.latency_outages import first_fault_ns, outages_ms
 from consensus_bench.measure.metrics.weighted import weighted_survival
 from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.migrations.manifests import MANIFEST_FORMAT, migrate_manifest
@@ -27,9 +27,11 @@ from consensus_bench.migrations.tables import (
     migrate_latencies,
     migrate_summary,
 )
+from consensus_bench.report.common.outcomes.observation import recorded_observation
 from consensus_bench.report.frames import Frame, Row, Series, indexed_rows, records, split_by
 from consensus_bench.report.memo import shared
 from consensus_bench.simulation.faults.effects import NO_EFFECT
+from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
 
 NEEDED: Final = ("name", "command", "protocols", "sites", "client_sites", "topology", "leaders", "scenario")
@@ -133,39 +135,38 @@ class ComparisonFolder:
 
     @cached_property
     def outages(self) -> Frame:
-        """The longest gap in responses by protocol, seed and site, as in ``summary``: ``silence_ms`` and ``outage_ms``.
+        """The longest gap in responses, ``silence_ms``, and the downtime, ``outage_ms``, by the rows of ``summary``.
 
-        Any response ends the former. The latter ends like a downtime, so it ignores old responses during a failover,
-        and it is infinite without a recovery.
+        Only the operations show a downtime. If a disturbed run has none stored, it is NaN.
         """
         keys = ["protocol", "seed", "site"]
         if not len(self.summary):
             return self.summary.reindex(columns=[*keys, "silence_ms", "outage_ms"])
 
-        rows = self.summary.loc[self.summary["metric"] == "execute", [*keys, "silence_ms"]]
-        rows["outage_ms"] = rows["silence_ms"].astype(float)
-        affected = {*self.summary.loc[self.summary["unanswered"] > 0, "protocol"]}
-        if len(self.faults) and len(self.leader_changes):
-            affected.update(self.leader_changes["protocol"])
-        if not (affected and len(self.operations)):
+        summary = self.summary[self.summary["metric"] == "execute"]
+        disturbed = {*summary.loc[summary["in_time_share"] < 1, "protocol"], *self.faults.get("protocol", ())}
+        rows = summary[[*keys, "silence_ms"]].assign(outage_ms=0.0)
+        rows.loc[rows["protocol"].isin(disturbed), "outage_ms"] = math.nan
+        if not (disturbed and len(self.operations)):
             return rows
 
-        of_affected = self.operations[self.operations["protocol"].isin(affected)]
-        for (protocol, seed), operations in split_by(of_affected, ["protocol", "seed"]).items():
-            is_own = rows["protocol"].eq(protocol) & rows["seed"].isin([str(seed), "ALL"])
-            gaps_ms = rows.loc[is_own, "site"].map(self._outages_ms(protocol, str(seed), operations))
-            is_longer = gaps_ms > rows.loc[is_own, "outage_ms"]
-            rows.loc[gaps_ms.index[is_longer], "outage_ms"] = gaps_ms[is_longer]
+        of_disturbed = self.operations[self.operations["protocol"].isin(disturbed)]
+        for (protocol, seed), operations in split_by(of_disturbed, ["protocol", "seed"]).items():
+            own = rows[rows["protocol"].eq(protocol) & rows["seed"].isin([str(seed), "ALL"])]
+            own = own.assign(of_seed=own["site"].map(self._outages_ms(protocol, str(seed), operations)))
+            rows.loc[own.index, "outage_ms"] = own[["outage_ms", "of_seed"]].max(axis=1)
         return rows
 
-    def _outages_ms(self, protocol: str, seed: str, operations: Frame) -> dict[str, float]:
-        def of_run(rows: Frame) -> list[Mapping[str, Any]]:
-            return [row for row in records(rows) if row["protocol"] == protocol and str(row["seed"]) == seed]
+    def _outages_ms(self, protocol: str, seed: str, rows: Frame) -> dict[str, float]:
+        injected = (row for row in records(self.faults) if (row["protocol"], str(row["seed"])) == (protocol, seed))
+        starts_ns = [round(row["start_ms"] * NS_PER_MS) for row in injected if row["outcome"] != NO_EFFECT]
+        faults = parse_faults(self.recorded.scenario.faults)
+        seen = recorded_observation(self.recorded, faults, self._window(), first_fault_ns(starts_ns, self._window()))
 
-        injected = (row for row in of_run(self.faults) if row["outcome"] != NO_EFFECT)
-        faults = [range(round(row["start_ms"] * NS_PER_MS), round(row["end_ms"] * NS_PER_MS)) for row in injected]
-        elections_ns = [round(row["time_s"] * NS_PER_S) for row in of_run(self.leader_changes)]
-        return outages_ms(self._as_numbers(operations), self.client_sites, self._window(), faults, elections_ns)
+        operations = self._as_numbers(rows)
+        if self.recorded.options_of(protocol).get("reads") == "local" and self.recorded.workload.reads < 1:
+            operations = operations.of_kind("write")
+        return outages_ms(operations, self.client_sites, seen, has_faults=bool(starts_ns))
 
     def _summary_of_operations(self) -> Frame:
         """Compute ``summary``. It has no rows if the operations are not stored."""

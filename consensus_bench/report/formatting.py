@@ -103,3 +103,8 @@ def latency_cell(ms: float, infinite: str = "unbounded") -> str:
     if not math.isfinite(ms):
         return MISSING if math.isnan(ms) else infinite
     return f"{rounded(ms)} ms"
+
+
+def mean_count(mean: float) -> str:
+    """Format a mean number of events, so that a rare one does not look like none."""
+    return f"{mean:,.0f}" if mean >= 10 else f"{mean:.2g}"

@@ -1,6 +1,6 @@
 """Probe requests, which time an outage that a light load would miss.
 
-Each site gets one further client, which sends requests at regular intervals, usually on keys that nobody else uses.
+Each site gets one further client, which sends requests at regular intervals, on keys that nobody else uses.
 The workload's clients issue the same operations as without them.
 """
 
@@ -25,8 +25,6 @@ class Probes(msgspec.Struct, frozen=True, omit_defaults=True):
     rate: float
     reads: float
     size: int
-    shares_keys: bool = False
-    """Whether they draw the workload's keys, and so wait for a stalled one. They then count as its operations."""
 
 
 def add_probes(world: World, probes: Probes | None) -> None:
@@ -39,11 +37,7 @@ def add_probes(world: World, probes: Probes | None) -> None:
     for site in world.sites:
         turn_ns = interval_ns * site.index // len(world.sites)
         client = len(world.population.clients)
-        if probes.shares_keys:
-            workload = msgspec.structs.replace(world.workload, reads=probes.reads, size=probes.size)
-            stream = operations(workload, world.seed, client, client + 1)
-        else:
-            stream = _requests(probes, world.workload.key_count, world.seed, client)
+        stream = _requests(probes, world.workload.key_count, world.seed, client)
         world.probe_from(site, stream, count(first_ns + turn_ns, interval_ns))
 
 

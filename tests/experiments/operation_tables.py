@@ -2,6 +2,8 @@
 
 import numpy as np
 
+from consensus_bench.measure.metrics.deadline import Observation
+from consensus_bench.measure.metrics.outage import cleared_ns, outage, site_outages
 from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.simulation.operations import COLUMNS, NEVER
 
@@ -42,3 +44,13 @@ def every(step_ms, start_ms, end_ms, latency_ms=None, **columns):
 
 def joined(*tables):
     return Operations.joined(tables)
+
+
+def observed(window, fault_ns, *, open_loop=False, rtt_ms=0, timeout_ms=3000):
+    return Observation(window, fault_ns, open_loop, rtt_ms, timeout_ms)
+
+
+def outage_in(table, window, fault_ns, settled_ns=0, *, open_loop=False, drains=False):
+    seen = observed(window, fault_ns, open_loop=open_loop)
+    found = site_outages(table, seen)
+    return outage(table, seen, found, max(settled_ns, cleared_ns(table, found)), drains=drains)

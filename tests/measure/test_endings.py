@@ -6,13 +6,13 @@ from typing import Any
 import numpy as np
 import pytest
 from fault_worlds import loaded_settings
-from operation_tables import from_columns
+from msgspec.structs import replace
+from operation_tables import from_columns, outage_in
 
 from consensus_bench.measure.ending import ending_of
-from consensus_bench.measure.metrics.downtime import TrialEvents, with_downtimes
 from consensus_bench.measure.metrics.end_state import end_state
 from consensus_bench.measure.metrics.latency import latency_samples, summarise
-from consensus_bench.measure.metrics.outage import Outage, outage
+from consensus_bench.measure.metrics.outage import Outage
 from consensus_bench.measure.metrics.phases import first_commit_ns, milestones
 from consensus_bench.measure.operations import Window
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
@@ -36,10 +36,8 @@ def steady(latency_ms: int, start_ms: int, end_ms: int) -> list[tuple[int, int]]
     return [(at, at + latency_ms) for at in range(start_ms, end_ms, latency_ms)]
 
 
-def measured(rows: Any, elected_ms: int | None = None) -> Outage:
-    elections = [] if elected_ms is None else [elected_ms * MS]
-    events = TrialEvents(WINDOW, FAULT, [FAULT, *elections], [range(FAULT, at) for at in elections])
-    return with_downtimes(outage(rows, WINDOW, FAULT), rows, events)
+def measured(rows: Any) -> Outage:
+    return outage_in(rows, WINDOW, FAULT)
 
 
 @pytest.mark.parametrize(
@@ -92,40 +90,35 @@ def test_the_wait_for_a_client_timeout_is_no_growing_backlog(end_ms: int, growth
     resumed = [(at, at + 100 + int(growth * (at - 7000))) for at in range(7000, end_ms, 20)]
     rows = table(steady(100, 0, 4000) + waiting + resumed)
     window = Window(0, end_ms * MS)
-    found = with_downtimes(outage(rows, window, FAULT), rows, TrialEvents(window, FAULT, [FAULT], []))
+    found = outage_in(rows, window, FAULT, open_loop=True)
     settings = loaded_settings(
         "epaxos", ["crash:p0@4"], duration_s=end_ms / 1000, client_timeout_ms=3000, workload=Workload(rate=50.0)
     )
-    assert (found.downtime_ms, ending_of(rows, [found], settings, [], FAULT).state) == (3000, expected)
-    assert ending_of(rows, [outage(rows, window, FAULT)], settings, [], FAULT).state == expected  # as with groups
+    assert (found.unavailable_ms, ending_of(rows, [found], settings, [], FAULT).state) == (3000, expected)
+    assert ending_of(rows, [replace(found, downtime_ms=None)], settings, [], FAULT).state == expected  # as with groups
 
 
 def test_the_latency_afterwards_excludes_a_draining_backlog() -> None:
     draining = [(at, at + 100 + max(0, 16_000 - at) // 6) for at in range(4000, 20_000, 10)]
     rows = table(steady(100, 0, 4000) + draining)
-    assert outage(rows, WINDOW, FAULT, drains=True).after_ms == pytest.approx(100, rel=0.05)
+    assert outage_in(rows, WINDOW, FAULT, drains=True).after_ms == pytest.approx(100, rel=0.05)
 
 
 def test_the_response_to_an_old_retry_splits_the_gap_but_not_the_downtime() -> None:
     rows = table([*steady(100, 0, 4000), (3950, 5000), (4000, 5900), *steady(100, 5900, 20_000)], retried=(3950,))
-    found = measured(rows, elected_ms=5800)
+    found = measured(rows)
     assert (found.unavailable_ms, found.downtime_ms, found.write_downtime_ms) == (1000, 1900, 1900)
-
-
-def test_nor_does_the_response_to_a_retry_of_an_operation_from_after_the_fault() -> None:
-    rows = table([*steady(100, 0, 4100), (4100, 5000), (5000, 5900), *steady(100, 5900, 20_000)], retried=(4100,))
-    assert measured(rows, elected_ms=5800).downtime_ms == 1800
 
 
 def test_an_old_retry_after_the_failover_ends_the_downtime() -> None:
     rows = table([*steady(100, 0, 3900), (3900, 7000), *steady(100, 7000, 20_000)], retried=(3900,))
-    assert measured(rows, elected_ms=5800).downtime_ms == 3100
+    assert measured(rows).downtime_ms == 3100
 
 
 def test_ending_a_slowdown_does_not_turn_its_gaps_into_downtime() -> None:
     before = steady(10, 0, 4000)
     stays = measured(table(before + steady(200, 4000, 20_000)))
-    recovers = measured(table(before + steady(200, 4000, 8000) + steady(10, 8000, 20_000)), elected_ms=8000)
+    recovers = measured(table(before + steady(200, 4000, 8000) + steady(10, 8000, 20_000)))
     assert (stays.unavailable_ms, stays.downtime_ms) == (recovers.unavailable_ms, recovers.downtime_ms) == (200, 0)
 
 

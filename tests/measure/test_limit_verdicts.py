@@ -78,7 +78,7 @@ def test_a_missing_value_never_passes():
     [
         ("silence_ms", {"unanswered": "0"}, {"unanswered": "2"}),
         ("unavailable_ms", {"failed": "0", "downtime_ms": "400"}, {"failed": "0", "downtime_ms": "inf"}),
-        ("downtime_ms", {"failed": 0}, {"failed": 1}),
+        ("downtime_ms", {"failed": 1}, {"failed": 1, "cause": "no majority"}),
         ("write_unavailable_ms", {"write_ongoing": "False"}, {"write_ongoing": "True"}),
     ],
 )

@@ -47,7 +47,7 @@ def test_flapping_links_take_the_quorum_away_only_while_they_are_cut():
 
 
 def test_a_request_in_flight_at_the_fault_gets_the_short_timeout_too():
-    impact = repeated(planned("crash-leader", workload={"clients": 1}, local_rtt_ms=0.1, zone_rtt_ms=60)).impact
+    impact = repeated(planned("crash-leader", workload={"clients": 1}, local_rtt_ms=0.1, zone_rtt_ms=20)).impact
     assert impact.retry_wait_ms[A] == pytest.approx(3000 - impact.elect_ms, abs=30)
 
 

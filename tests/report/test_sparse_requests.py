@@ -45,7 +45,7 @@ def test_a_study_gives_that_gap_only_in_its_busy_rows(tmp_path):
     consensus_bench.study(vary={"rate": [5, 60]}, protocols=["raft"], runs=1, out=tmp_path, **CRASH)
     rows = [availability_row(each.runs) for each in StudyRows(tmp_path).combinations.values()]
     labels = [[detail.label for detail in row.details] for row in rows]
-    assert ["longest gap, all sites" in each for each in labels] == [False, True]
+    assert ["longest outage, all sites" in each for each in labels] == [False, True]
 
 
 @pytest.mark.slow

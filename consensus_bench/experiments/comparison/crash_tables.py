@@ -47,12 +47,10 @@ def crash_tables(setup: Setup, finished: Finished) -> Tables:
 
 def _crash_rows(run: Run, impact: FaultImpact) -> Iterator[Row]:
     for site, outage in impact.outages.items():
-        if run.only_writes and outage.write_unavailable_ms is not None:
-            gap_ms = math.inf if outage.write_ongoing else outage.write_unavailable_ms
-            yield run.protocol, run.seed, site, gap_ms, outage.write_before_ms, outage.write_after_ms, impact.duration_s
-        else:
-            downtime_ms = math.inf if outage.ongoing and outage.unavailable_ms is not None else outage.unavailable_ms
-            yield run.protocol, run.seed, site, downtime_ms, outage.before_ms, outage.after_ms, impact.duration_s
+        cells = (outage.downtime_ms, outage.before_ms, outage.after_ms)
+        if run.only_writes and outage.write_downtime_ms is not None:
+            cells = (outage.write_downtime_ms, outage.write_before_ms, outage.write_after_ms)
+        yield run.protocol, run.seed, site, *cells, impact.duration_s
 
 
 def _responses_per_bin(operations: Operations, crash_ns: int, end_ns: int) -> list[int]:

@@ -20,7 +20,9 @@ from consensus_bench.folder.latency_tables import (
 from consensus_bench.folder.study import TOLERATED_COLUMN
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.lab.lab import Lab
-from consensus_bench.measure.metrics.gaps import longest_wait_ms, outages_ms
+from consensus_bench.measure.impact import is_timed_by_writes
+from consensus_bench.measure.metrics.deadline import observation_of
+from consensus_bench.measure.metrics.latency_outages import first_fault_ns, longest_wait_ms, outages_ms
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN, beats_bound, independent_samples, jitter_cv
 from consensus_bench.measure.metrics.populations import POPULATION_COLUMNS, has_populations, populations
 from consensus_bench.measure.metrics.treatment import FAULT_COLUMNS, injected_faults
@@ -72,9 +74,11 @@ def latency_rows(setup: Setup, run: Run, lab: Lab) -> tuple[list[Row], Finished]
 
 
 def _outages_ms(run: Run, outcome: Outcome, numbers: Numbers) -> dict[str, float]:
-    faults = [range(each.start_ns, each.end_ns) for each in numbers.faults if each.outcome != NO_EFFECT]
-    elections_ns = [at_ns for at_ns, _ in leader_changes(run, outcome)]
-    return outages_ms(outcome.operations, sites_of(run), window_of(run.settings), faults, elections_ns)
+    window = window_of(run.settings)
+    starts_ns = [each.start_ns for each in numbers.faults if each.outcome != NO_EFFECT]
+    seen = observation_of(run.settings, window, first_fault_ns(starts_ns, window))
+    operations = outcome.operations.of_kind("write") if is_timed_by_writes(run.settings) else outcome.operations
+    return outages_ms(operations, sites_of(run), seen, has_faults=bool(starts_ns))
 
 
 def _cells_by_site(run: Run, numbers: Numbers, operations: Operations) -> dict[str, tuple[Any, ...]]:

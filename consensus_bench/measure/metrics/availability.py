@@ -95,14 +95,14 @@ def response_gaps(operations: Operations, window: Window) -> tuple[Integers, Int
     return starts[in_flight], ends[in_flight]
 
 
-def whole_gaps(operations: Operations, window: Window, clipped: tuple[Integers, Integers]) -> tuple[Integers, Integers]:
-    """Given the ``clipped`` result of ``response_gaps``, let a gap that is open at its end run to the next response.
+def whole_gaps(operations: Operations, window: Window) -> tuple[Integers, Integers]:
+    """Like ``response_gaps``, but a gap that is open at the end of the window runs to the next response.
 
     It ends earlier if the waiting clients crash. If neither happens, it stays clipped and is a lower bound.
     """
     import numpy as np
 
-    begin, end = clipped
+    begin, end = response_gaps(operations, window)
     if not len(end) or end[-1] < window.end_ns or _serves_to_the_end(operations, window):
         return begin, end
 
@@ -132,8 +132,7 @@ def _serves_to_the_end(operations: Operations, window: Window) -> bool:
 
 def silence_ms(run: SiteRun) -> float:
     """The longest gap between responses while an operation was in flight. If it never ends, this is a lower bound."""
-    clipped = response_gaps(run.operations, run.window)
-    begin, end = whole_gaps(run.operations, run.window, clipped)
+    begin, end = whole_gaps(run.operations, run.window)
     return int((end - begin).max(initial=0)) / NS_PER_MS
 
 

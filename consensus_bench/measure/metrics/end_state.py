@@ -4,6 +4,7 @@ import math
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
+from consensus_bench.measure.metrics.deadline import longer_path_ms
 from consensus_bench.measure.metrics.latency import HANDFUL, NS_PER_MS, NS_PER_S
 from consensus_bench.measure.operations import Operations, Window
 from consensus_bench.simulation.groups.fault_writes import FIRST_KEY
@@ -41,9 +42,9 @@ def end_state(
 ) -> EndState:
     """Judge the operations of the sites that are not down. ``after`` begins with the last fault.
 
-    The next leader or quorum may be far away, so a recovered cluster may take twice as long as ``before`` plus three
-    times ``rtt_ms``, the longest round trip. Above that, the trend since the middle of ``after`` decides. Any
-    backlog grows during an outage, so the trend also leaves out the first ``down_ns`` of ``after``.
+    A recovered cluster may take a longer path, on which ``rtt_ms`` is the longest fault-free round trip. Above that
+    latency, the trend since the middle of ``after`` decides. Any backlog grows during an outage, so the trend also
+    leaves out the first ``down_ns`` of ``after``.
 
     It compares single seconds, or whole cycles of a fault that recurs every ``cycle_ns``.
     """
@@ -52,8 +53,7 @@ def end_state(
     operations = without_lone_retries(operations, Window(middle_ns, after.end_ns))
     last = _latest(operations, after.end_ns, span_ns)
 
-    earlier = operations[before.covers(operations.due_ns) & (operations.answered_ns < before.end_ns)]
-    limit_ms = 2 * _usual_ms(earlier, operations) + 3 * rtt_ms
+    limit_ms = longer_path_ms(operations, before, rtt_ms)
     if _mean_ms(last) <= limit_ms:
         return "recovered"
     if cycle_ns and _catches_up(last, limit_ms):
@@ -76,13 +76,6 @@ def end_state(
     if trend > 0 and open_loop:
         return "backlogged"
     return "unsettled" if trend < 0 or math.isinf(_mean_ms(last)) else "slower"
-
-
-def _usual_ms(earlier: Operations, operations: Operations) -> float:
-    """Return the mean of the ``earlier`` operations. Without any, the quickest of ``operations`` stands in."""
-    served = earlier[earlier.is_answered]
-    later = operations[operations.is_answered]
-    return _mean_ms(served) if len(served) or not len(later) else float(later.latency_ns.min()) / NS_PER_MS
 
 
 def _batch_ends(window: Window, cycle_ns: int) -> range:

@@ -3,8 +3,8 @@
 from typing import Final
 
 from consensus_bench.folder.comparison import RECOVERIES, SURVIVING_SITES, SURVIVING_WAIT
-from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.intervals import quantile
+from consensus_bench.measure.metrics.periods import MIN_EXTRA_GAP_MS
 from consensus_bench.migrations.crashes import CrashMethod, crash_method
 from consensus_bench.report.common.outcomes.caveats import OUTAGE_MS, with_local_reads
 from consensus_bench.report.common.outcomes.impact import times_by_seed

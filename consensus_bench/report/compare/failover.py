@@ -14,8 +14,8 @@ from consensus_bench.folder.comparison import (
     SURVIVING_WAIT,
     WAITS,
 )
-from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.intervals import quantile
+from consensus_bench.measure.metrics.periods import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.plausibility import RESPONDS_EARLY
 from consensus_bench.migrations.crashes import GAPS
 from consensus_bench.report.common.outcomes.caveats import failover_best_case
@@ -63,6 +63,7 @@ from consensus_bench.report.topics.downtime_notes import (
     with_open_question,
     write_notes,
 )
+from consensus_bench.report.topics.failed_requests import failed_row, has_failed_requests
 from consensus_bench.report.topics.fault_details import before_and_after
 from consensus_bench.report.topics.fault_rule import deciding_rows, point_different_ways
 from consensus_bench.report.topics.fault_trials import by_protocol
@@ -121,7 +122,7 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
         at_sites = [replace(row, is_quoted=True) for row in at_sites]
     average = [replace(row, reasons=surviving.reasons) for row in ruled[:1]]
 
-    rows = (*average, *at_sites, *further, *ruled[1:])
+    rows = (*average, *at_sites, *further, *_failed_rows(run), *ruled[1:])
     topic = Topic(
         metric="failover",
         heading=timed("downtime_ms", timed_by_writes(run), run.recorded),
@@ -138,6 +139,13 @@ def _ruled_rows(run: ComparisonFolder) -> list[Row]:
     """Return the average user's downtime, and the rise in latency."""
     rows = [_with_doubts(run, row) for row in deciding_rows(trials_with_retries(run), run.recorded, _statistics(run))]
     return [*(replace(row, phrase=f"{row.phrase} after a {_crash(run)}") for row in rows[:1]), *rows[1:]]
+
+
+def _failed_rows(run: ComparisonFolder) -> list[Row]:
+    trials = trials_with_retries(run)
+    if not has_failed_requests(trials):
+        return []
+    return [replace(failed_row(trials, run.recorded, _statistics(run)), details=())]
 
 
 def _with_doubts(run: ComparisonFolder, row: Row) -> Row:

@@ -27,6 +27,7 @@ from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.topics.downtime import downtime_topic, further_rows
 from consensus_bench.report.topics.downtime_notes import average_notes, timed
+from consensus_bench.report.topics.failed_requests import MEDIAN_FAILED
 from consensus_bench.report.topics.fault_details import event_rows, new_leader_rows, site_operation_rows
 from consensus_bench.report.topics.fault_trials import FaultTrials
 from consensus_bench.report.topics.outage_times import phase_rows, surviving_row
@@ -141,9 +142,9 @@ def findings(run: FailoverResults) -> list[Block]:
 
 
 def _brief(topic: Topic) -> Topic:
-    """Keep the rows of the groups of sites and of the catch-up, and those that the headline rests on or names."""
+    """Keep the rows of the groups of sites and of failed requests, and those that the headline rests on or names."""
     named = [surviving_row(topic), *topic.deciding_rows, *(row for row, _ in exceptions(topic))]
-    named += [row for row in topic.rows if row.condition == "fault_site" or row.measures[0].key == "catch_up_p50_ms"]
+    named += [row for row in topic.rows if row.condition == "fault_site" or row.measures[0].key == MEDIAN_FAILED]
     kept = [index for index, row in enumerate(topic.rows) if row in named or row.is_quoted]
     rows = (
         replace(row, details=tuple(each for each in row.details if isinstance(each, Row) and each.is_quoted))

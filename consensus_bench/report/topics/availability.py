@@ -11,6 +11,7 @@ from consensus_bench.measure.metrics.intervals import interval
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, OUTAGE_MS, has_sparse_requests
 from consensus_bench.report.common.outcomes.impact import downtime
 from consensus_bench.report.estimates import exact
+from consensus_bench.report.formatting import mean_count
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row
 from consensus_bench.report.topics.latency_doubts import FEW_ELECTIONS, fairness_doubts, rests_on_few_elections
 from consensus_bench.report.topics.latency_runs import LatencyRuns
@@ -29,21 +30,24 @@ IN_TIME: Final = Measure(
     key="in_time_share", name="availability", number=_percent, unit="%", better="higher", least=0,
     resolution=SHARE_RESOLUTION, alike=0, paired="t", is_decisive=True,
 )  # fmt: skip
-_GAP: Final = Measure(key="outage_ms", name="longest gap", number=downtime, unit="s", words={math.inf: "no recovery"})
-_COUNT: Final = Measure(key="count", name="count", number="{:,.0f}".format)
+FAILED_PER_RUN: Final = "failed requests per run"
+_OUTAGE: Final = Measure(key="outage_ms", name="longest outage", number=downtime, unit="s")
+_COUNT: Final = Measure(key="count", name="count", number=mean_count)
 
 
 def is_degraded(runs: LatencyRuns) -> bool:
     """Whether the runs had faults, or slow or missing responses at any site."""
-    if runs.manifest.scenario.faults or "injected_faults" in runs.rows:
-        return True
-    return any(
+    return _has_faults(runs) or any(
         runs.value(name, IN_TIME.key, site) < FULL_AVAILABILITY
         or runs.most(name, "silence_ms", site) >= OUTAGE_MS
         or runs.total(name, "unanswered", site) > 0
         for name in runs.protocols
         for site in runs.sites
     )
+
+
+def _has_faults(runs: LatencyRuns) -> bool:
+    return bool(runs.manifest.scenario.faults) or "injected_faults" in runs.rows
 
 
 def availability_row(runs: LatencyRuns, site: str = ALL_SITES, *, has_details: bool = True) -> Row:
@@ -92,50 +96,65 @@ def _availability(runs: LatencyRuns, protocol: str, site: str) -> Estimate:
 
 
 def _outages(runs: LatencyRuns) -> Iterator[Row]:
-    """Gaps would not show an outage of some groups. With sparse requests, a gap in all responses may be a pause."""
+    """An outage of some groups shows only in the waits. With sparse requests, one site's may pass for that of all."""
     if "longest_wait_ms" in runs.rows:
         waits_ms = {name: runs.most(name, "longest_wait_ms") for name in runs.protocols}
-        yield _gap_row(runs, "longest_wait_ms", "longest wait", waits_ms)
+        yield _outage_row(runs, "longest_wait_ms", "longest wait", waits_ms)
         return
 
     if not has_sparse_requests(runs.manifest.workload, runs.rows[runs.rows["site"] != ALL_SITES]):
-        gaps_ms = {name: longest_gap_ms(runs, name) for name in runs.protocols}
-        yield _gap_row(runs, "outage_ms", "longest gap, all sites", gaps_ms)
-    worst_ms = {name: worst_site_gap_ms(runs, name) for name in runs.protocols}
-    yield _gap_row(runs, "site_outage_ms", "longest gap at one site", worst_ms)
+        outages_ms = {name: longest_outage_ms(runs, name) for name in runs.protocols}
+        yield _outage_row(runs, "outage_ms", "longest outage, all sites", outages_ms)
+    worst_ms = {name: worst_site_outage_ms(runs, name) for name in runs.protocols}
+    yield _outage_row(runs, "site_outage_ms", "longest outage at one site", worst_ms)
 
 
-def longest_gap_ms(runs: LatencyRuns, protocol: str, site: str = ALL_SITES) -> float:
-    """Return the longest gap in responses of any run."""
+def longest_outage_ms(runs: LatencyRuns, protocol: str, site: str = ALL_SITES) -> float:
+    """Return the longest outage of any run. Where a folder cannot show it, the longest gap stands in."""
     outage_ms = runs.most(protocol, "outage_ms", site)
     return runs.most(protocol, "silence_ms", site) if math.isnan(outage_ms) else outage_ms
 
 
-def worst_site_gap_ms(runs: LatencyRuns, protocol: str) -> float:
-    """Return the longest gap in the responses to any one site."""
-    gaps_ms = (longest_gap_ms(runs, protocol, site) for site in runs.sites)
-    return max((ms for ms in gaps_ms if not math.isnan(ms)), default=math.nan)
+def worst_site_outage_ms(runs: LatencyRuns, protocol: str) -> float:
+    """Return the longest outage of any one site."""
+    outages_ms = (longest_outage_ms(runs, protocol, site) for site in runs.sites)
+    return max((ms for ms in outages_ms if not math.isnan(ms)), default=math.nan)
 
 
-def _gap_row(runs: LatencyRuns, key: str, label: str, longest_ms: Mapping[str, float]) -> Row:
-    """If an operation never got a response, the time is only a lower bound."""
+def is_stuck(runs: LatencyRuns, protocol: str, site: str) -> bool:
+    """Whether an outage at ``site`` has no end, and leaves requests without even a late response."""
+    return longest_outage_ms(runs, protocol, site) == math.inf and runs.total(protocol, "unanswered", site) > 0
+
+
+def has_stuck_site(runs: LatencyRuns, protocol: str) -> bool:
+    """Whether any site ``is_stuck``."""
+    return any(is_stuck(runs, protocol, site) for site in runs.sites)
+
+
+def failed_per_run(runs: LatencyRuns, protocol: str) -> float:
+    """Return the mean number of requests without a response. Protocols can have unequally many runs."""
+    return runs.total(protocol, "unanswered") / max(runs.seeds(protocol), 1)
+
+
+def _outage_row(runs: LatencyRuns, key: str, label: str, longest_ms: Mapping[str, float]) -> Row:
+    """The longest wait omits the requests that still wait. Without a fault, there is nothing to recover from."""
     cells = {}
     for name, ms in longest_ms.items():
-        is_open = runs.total(name, "unanswered") > 0
+        is_open = key == "longest_wait_ms" and runs.total(name, "unanswered") > 0
         cells[name] = (Estimate(ms, is_least=is_open),)
-    return Row(condition=AVAILABILITY, label=label, measures=(replace(_GAP, key=key),), cells=cells)
+    words = {math.inf: "no recovery"} if _has_faults(runs) else _OUTAGE.words
+    return Row(condition=AVAILABILITY, label=label, measures=(replace(_OUTAGE, key=key, words=words),), cells=cells)
 
 
 def _counts(runs: LatencyRuns) -> Iterator[Row]:
     """Yield the counts that are not zero under every protocol."""
-    has_several_seeds = any(runs.seeds(name) > 1 for name in runs.protocols)
+    changes = "most leader changes" if any(runs.seeds(name) > 1 for name in runs.protocols) else "leader changes"
     rows = (
-        ("unanswered", "without a response", runs.total),
-        ("given_up", "abandoned operations", runs.total),
-        ("leader_changes", "most leader changes" if has_several_seeds else "leader changes", runs.most),
+        ("failed", FAILED_PER_RUN, {name: failed_per_run(runs, name) for name in runs.protocols}),
+        ("given_up", "abandoned operations", {name: runs.total(name, "given_up") for name in runs.protocols}),
+        ("leader_changes", changes, {name: runs.most(name, "leader_changes") for name in runs.protocols}),
     )
-    for key, label, over_seeds in rows:
-        counts = {name: over_seeds(name, key) for name in runs.protocols}
+    for key, label, counts in rows:
         if any(count > 0 for count in counts.values()):
             cells = {name: (exact(count),) for name, count in counts.items() if not math.isnan(count)}
             yield Row(condition=AVAILABILITY, label=label, measures=(replace(_COUNT, key=key),), cells=cells)

@@ -33,8 +33,7 @@ def catch_up_row(trials: FaultTrials, statistics: Sequence[str] = ("p50", "max")
             replace(each, is_least=bool(cut_short_ms <= each.value < math.inf)) for each in row.cells[name]
         )
     measures = (replace(each, noun=f"{each.name} time to catch up", words={math.inf: "never"}) for each in row.measures)
-    is_usually_never = any(median.value == math.inf for median, *_ in cells.values())
-    return replace(row, measures=tuple(measures), cells=cells, is_quoted=is_usually_never)
+    return replace(row, measures=tuple(measures), cells=cells)
 
 
 def is_notable(trials: FaultTrials) -> bool:

@@ -7,8 +7,9 @@ from typing import Final
 import msgspec
 
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
+from consensus_bench.measure.lateness import AFTERMATH_S
 from consensus_bench.measure.metrics.outage_causes import usual_cause
+from consensus_bench.measure.metrics.periods import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.tails import TRIALS_FOR_P95, unequal_tails
 from consensus_bench.report.common.outcomes.caveats import with_local_reads
 from consensus_bench.report.common.outcomes.impact import FAULT_SITE, median_trial, worst_per_trial
@@ -22,7 +23,6 @@ from consensus_bench.report.common.outcomes.verdicts import MISSED, not_ranked, 
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.formatting import display_names
-from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
@@ -49,6 +49,8 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
     yield from write_notes(trials.timed_by_writes, manifest)
     yield from setting_notes(manifest, {name: ms for name, ms in medians.items() if stalls_ms.get(name) == 0})
     yield from _waits(trials)
+    if trials.fault.duration and trials.whole["latency_rise_ms"].count():
+        yield f"Meanwhile: from the fault until {AFTERMATH_S} s after its end and its outages, or until the catch-up."
     if trials.whole["end_state"].eq("unsettled").any():
         yield condition("Some trials ended before the latency had settled.", "raise --duration or --settle.")
 
@@ -76,8 +78,7 @@ def average_notes(topic: Topic) -> Iterator[str]:
     )
     if any(ms >= MIN_EXTRA_GAP_MS for ms in excess_ms):
         yield (
-            "A site's downtime is its longest time without any response. "
-            "The average user's also counts late responses and further outages."
+            "A site's downtime is its longest outage. The average user's also counts the others, and late responses."
         )
 
 
@@ -176,13 +177,6 @@ def overloaded(trials: FaultTrials) -> list[str]:
     """Return the protocols under which requests mostly pile up even before the fault, if they have a rival."""
     own = by_protocol(trials.rows, trials.manifest) if len(trials.manifest.protocols) > 1 else {}
     return [name for name, rows in own.items() if rows["overloaded"].mean() >= 0.5]
-
-
-def failed_operations(whole: Frame) -> dict[str, int]:
-    """Count the operations without a response in the trials that recovered, for the protocols that have any."""
-    recovered = whole[~whole["ongoing"].eq(True) & whole["end_state"].ne("down")]
-    counts = recovered.groupby("protocol", sort=False)["failed"].sum()
-    return {str(name): int(count) for name, count in counts.items() if count}
 
 
 def unranked_warnings(trials: FaultTrials, where: str = "") -> list[str]:

@@ -14,7 +14,7 @@ from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Row
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
-from consensus_bench.report.topics.availability import AVAILABILITY, IN_TIME, worst_site_gap_ms
+from consensus_bench.report.topics.availability import AVAILABILITY, IN_TIME, has_stuck_site
 from consensus_bench.report.topics.latency_doubts import (
     LEAST_OPERATIONS,
     TOO_SHORT,
@@ -84,7 +84,7 @@ def _without_mean(runs: LatencyRuns) -> Iterator[Note]:
             cause = "some requests ran out of retries"
         elif math.isnan(mean_ms):
             cause = "a site has no measured operation"
-        elif math.isinf(mean_ms) and name not in explained and worst_site_gap_ms(runs, name) != math.inf:
+        elif math.isinf(mean_ms) and name not in explained and not has_stuck_site(runs, name):
             cause = "latency grows with the run length"
         else:
             continue

@@ -7,7 +7,7 @@ from consensus_bench.folder.scores import LATENCY_SOURCES
 from consensus_bench.measure.metrics.by_kind import prefixed, split_kind, variants
 from consensus_bench.measure.metrics.plausibility import BELOW_BOUND_COLUMN
 from consensus_bench.report.common.setup.groups import has_several_groups
-from consensus_bench.report.topics.availability import longest_gap_ms, worst_site_gap_ms
+from consensus_bench.report.topics.availability import failed_per_run, is_stuck, longest_outage_ms, worst_site_outage_ms
 from consensus_bench.report.topics.latency import MIN_SAMPLES
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 
@@ -39,19 +39,20 @@ def if_supported(statistic: str, value: float, count: float) -> float:
 
 
 def outage_scores(runs: LatencyRuns) -> Scores:
-    """Return the longest gaps of any run, and the counts."""
+    """Return the longest gaps and outages of any run, and the counts."""
     counts = {"unanswered": runs.total, "given_up": runs.total, "leader_changes": runs.most}
-    return _gaps(runs) | {key: {name: over(name, key) for name in runs.protocols} for key, over in counts.items()}
+    scores = {key: {name: over(name, key) for name in runs.protocols} for key, over in counts.items()}
+    return _gaps(runs) | scores | {"failed": {name: failed_per_run(runs, name) for name in runs.protocols}}
 
 
 def _gaps(runs: LatencyRuns) -> Scores:
-    """A silence is unbounded if its outage is. Gaps would not show an outage of some groups."""
+    """A silence is unbounded if its site is stuck. Gaps would not show an outage of some groups."""
     protocols = runs.protocols
     if has_several_groups(runs.manifest):
         return {"longest_wait_ms": {name: runs.most(name, "longest_wait_ms") for name in protocols}}
 
     def silence_ms(name: str, site: str) -> float:
-        return math.inf if longest_gap_ms(runs, name, site) == math.inf else runs.most(name, "silence_ms", site)
+        return math.inf if is_stuck(runs, name, site) else runs.most(name, "silence_ms", site)
 
     def worst_silence_ms(name: str) -> float:
         return max((ms for site in runs.sites if not math.isnan(ms := silence_ms(name, site))), default=math.nan)
@@ -59,8 +60,8 @@ def _gaps(runs: LatencyRuns) -> Scores:
     return {
         "silence_ms": {name: silence_ms(name, "ALL") for name in protocols},
         "site_silence_ms": {name: worst_silence_ms(name) for name in protocols},
-        "outage_ms": {name: longest_gap_ms(runs, name) for name in protocols},
-        "site_outage_ms": {name: worst_site_gap_ms(runs, name) for name in protocols},
+        "outage_ms": {name: longest_outage_ms(runs, name) for name in protocols},
+        "site_outage_ms": {name: worst_site_outage_ms(runs, name) for name in protocols},
     }
 
 

@@ -7,9 +7,9 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from consensus_bench.folder.typed_manifest import Manifest
-from consensus_bench.measure.metrics.downtime import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.election_spread import election_spread_ms
 from consensus_bench.measure.metrics.outcomes import two_outcomes
+from consensus_bench.measure.metrics.periods import MIN_EXTRA_GAP_MS
 from consensus_bench.measure.metrics.tails import TRIALS_FOR_P95, unequal_tails
 from consensus_bench.report.common.outcomes.downtime_phases import PARTS, PHASES, UNDIVIDED, parts_at
 from consensus_bench.report.common.outcomes.impact import downtime

@@ -25,10 +25,12 @@ def counts(row, downtime_ms, stalls=lambda _run: True, **settings):
 
     def modelled(run, _stop):
         ms = downtime_ms(run) if run.row == row else 3000
-        held_ms = 1500 if stalls(run) else 0
-        outages = dict.fromkeys(run.sites, replace(UNHARMED, downtime_ms=ms, held_ms=held_ms, longest_wait_ms=held_ms))
+        key_waits_ms = dict.fromkeys(run.sites, 1500 if stalls(run) else 0)
+        outages = dict.fromkeys(run.sites, replace(UNHARMED, downtime_ms=ms))
         elect_ms = None if run.protocol == "epaxos" else ms
-        impact = FaultImpact(0, 1000, elect_ms, outages, {}, 1, 0, 0, fault_sites=run.sites[:1])
+        impact = FaultImpact(
+            0, 1000, elect_ms, outages, {}, 1, 0, 0, fault_sites=run.sites[:1], key_waits_ms=key_waits_ms
+        )
         return Outcome([], None, impact=replace(impact, lateness=dict.fromkeys(run.sites, Lateness(ms, 0, None, 0))))
 
     finished = plan_crashes(prepare(make_scenario(settings)), Lab(Store(simulator=modelled)))()

@@ -5,7 +5,7 @@ from math import inf
 import numpy as np
 import pytest
 from msgspec.structs import replace
-from operation_tables import MS, every, joined, operations, window
+from operation_tables import MS, every, joined, observed, operations, window
 from written_trials import columns, measured, site
 
 from consensus_bench.measure.harm import Harm, SiteRecord, average_user, site_harm
@@ -20,7 +20,9 @@ BEFORE = every(100, 0, 3000, 50)
 def late_in(*tables, outages=(), open_loop=True):
     """The fault comes at 3 s, and the trial ends at 11 s."""
     periods = [(start * MS, end * MS) for start, end in outages]
-    return lateness(joined(*tables), periods, window(1000, 11_000), 3000 * MS, open_loop=open_loop)
+    return lateness(
+        joined(*tables), periods, observed(window(1000, 11_000), 3000 * MS, open_loop=open_loop), 11_000 * MS
+    )
 
 
 @pytest.mark.parametrize(
@@ -32,7 +34,9 @@ def test_a_request_is_late_after_a_second_and_twice_the_earlier_latency(before_m
 
 
 def test_late_answers_are_no_service_although_they_leave_no_gap():
-    assert late_in(BEFORE, every(100, 3000, 11_000, 4000)) == (8000, 1, None, 0)
+    assert late_in(BEFORE, every(100, 3000, 11_000, 4000)) == (8000 - 50, 1, None, 0), (
+        "the first response is missed after 50 ms"
+    )
 
 
 def test_one_late_request_in_five_is_a_fifth_of_the_time():
@@ -41,10 +45,18 @@ def test_one_late_request_in_five_is_a_fifth_of_the_time():
     assert found == (1600, 0.2, 80, 0)
 
 
+def test_an_election_costs_the_users_whose_replica_survives_too():
+    """A third of the requests go to the crashed replica for 3 s, and nobody is served for the first 0.76 s."""
+    due = np.arange(3000, 11_000, 10)
+    answered = np.where((due < 6000) & (due % 30 == 0), due + 3000, np.maximum(due, 3760) + 50)
+    late_ms = late_in(BEFORE, operations(due, answered), outages=[(3050, 3810)]).late_ms
+    assert 760 + late_ms == pytest.approx(760 + (3000 - 760) / 3, abs=10)
+
+
 def test_a_request_of_a_closed_loop_stands_for_its_own_client():
     stuck = joined(BEFORE, operations([3000], [None]))
     others = [every(100, 0, 11_000, client=number) for number in (1, 2, 3)]
-    assert late_in(stuck, *others, open_loop=False)[:2] == (2000, 0.25)
+    assert late_in(stuck, *others, open_loop=False)[:2] == ((8000 - 100) / 4, 0.25)
 
 
 def test_the_latency_leaves_out_the_requests_that_meet_an_outage():
@@ -59,9 +71,9 @@ def test_a_groups_write_counts_if_it_waits_long_and_at_most_until_the_end():
 
 @pytest.mark.parametrize(
     ("outages_ms", "late_ms", "group_waits_ms", "expected_ms"),
-    [(1800, 900, 0, 1800), (200, 900, 0, 900), (0, 0, 3600, 600)],
+    [(1800, 900, 0, 2700), (0, 900, 3600, 900), (0, 0, 3600, 600)],
 )
-def test_a_site_counts_with_the_longer_of_its_outages_and_its_late_time(
+def test_a_site_counts_with_its_outages_and_the_late_time_outside_them(
     outages_ms, late_ms, group_waits_ms, expected_ms
 ):
     record = SiteRecord(outages_ms, True, Lateness(late_ms, 0, None, group_waits_ms), None, None)
@@ -77,8 +89,8 @@ def test_the_rise_takes_the_settled_latency_only_under_a_fault_without_an_end(fa
     assert site_harm(record, parse_fault(fault), 1, 8000).latency_rise_ms == rise_ms
 
 
-@pytest.mark.parametrize(("rises_ms", "expected_ms"), [((40, -40), 20), ((-40, 40), 0), ((None, 40), 40)])
-def test_the_average_user_weights_the_sites_and_a_fall_is_no_rise(rises_ms, expected_ms):
+@pytest.mark.parametrize(("rises_ms", "expected_ms"), [((40, -40), 20), ((-40, 40), -20), ((None, 40), 40)])
+def test_the_average_user_weights_the_sites(rises_ms, expected_ms):
     sites = [Harm(0, rises_ms[0], 0, 8000), Harm(8000, rises_ms[1], 1, 8000)]
     assert average_user(sites, [3, 1]) == (2000, expected_ms, 0.25, 8000)
 
@@ -91,9 +103,9 @@ def test_the_faults_site_counts_and_an_endless_outage_lasts_until_the_end():
 
 def test_users_who_crash_with_their_site_do_not_count():
     sites = site(0, (3000, None)), site(1, (3000, 4000)), site(2, (3000, 5000))
-    assert columns(*measured(*sites, fault="crash:A@3,clients=true"), "average_downtime_ms") == [
-        [None, 1000, 2000, 1500]
-    ]
+    assert columns(
+        *measured(*sites, fault="crash:A@3,clients=true", workload={"clients": 1}), "average_downtime_ms"
+    ) == [[None, 1000, 2000, 1500]]
 
 
 def test_the_total_downtime_is_never_below_the_longest_outage():
@@ -104,7 +116,7 @@ def test_the_total_downtime_is_never_below_the_longest_outage():
 
 @pytest.mark.parametrize(
     ("starts_s", "goes_on"),
-    [([3], False), ([3, 5], False), ([3, 9], True), ([3, 5, 7], False), (range(3, 19, 2), True)],
+    [([3], False), ([3, 5], False), ([3, 9], False), ([3, 10], True), ([3, 5, 7], False), (range(4, 20, 2), True)],
 )
 def test_outages_repeat_unless_a_long_calm_follows(starts_s, goes_on):
     assert repeat([(start, start + 1) for start in starts_s], 20) == goes_on

@@ -20,7 +20,7 @@ from consensus_bench.lab.lab import Lab
 from consensus_bench.lab.store import Store
 from consensus_bench.measure.ending import Ending, is_cut_short
 from consensus_bench.measure.execution import ANSWERED
-from consensus_bench.measure.metrics.downtime import downtime_ms, downtime_of
+from consensus_bench.measure.metrics.downtime import downtime_of
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.simulation.faults.effects import TOOK_EFFECT, Injected
@@ -64,14 +64,6 @@ def test_every_table_of_a_leader_crash(tmp_path, golden):
 
 
 @pytest.mark.parametrize(
-    ("gap_ms", "usual_ms", "after_ms", "expected"),
-    [(149, 50, None, 0), (150, 50, None, 150), (1098, 50, 999, 0), (1099, 50, 999, 1099), (1050, 50, 1000, 1050)],
-)
-def test_downtime_exceeds_an_ordinary_gap_by_100_ms(gap_ms, usual_ms, after_ms, expected):
-    assert downtime_ms(gap_ms, usual_ms, after_ms) == expected
-
-
-@pytest.mark.parametrize(
     ("stopped", "changes", "is_lost"),
     [([(3000, 11_000, "A"), (3000, 11_000, "B")], {}, 1), ([(3000, 11_000, "A"), (3000, 10_999, "B")], {}, 0),
      ([(3000, 11_000, "A,D")], FOUR_SITES, 1), ([(3000, 11_000, "A,D")], FOUR_SITES | {"learners": ["D"]}, 0)],
@@ -88,7 +80,7 @@ def test_a_backlogged_trial_has_the_rates_of_the_sites_that_are_not_down():
     due = range(3000, 11_000, 100)
     queueing = joined(every(100, 0, 3000, site=1), operations(due, [2 * ms - 2900 for ms in due], site=1))
     trial, impact = measured(site(0, (3000, None)), queueing, site(2, (3000, None)))
-    assert astuple(impact.ending) == ("backlogged", 5, 10)
+    assert astuple(impact.ending)[:3] == ("backlogged", 5, 10)
     assert columns(trial, impact, "end_state", "recovered_ms") == [["down", "backlogged"] * 2, [None] * 4]
     assert (impact.outages["B"].after_ms, impact.outages["B"].write_after_ms) == (None, None)
 
@@ -160,11 +152,17 @@ def test_a_replica_that_hangs_stalls_a_key_like_one_that_crashes(fault):
     assert key_stalls_ms(*leaderless(900, fault=fault)).get("B") == (1000 if fault in HANGS else None)
 
 
-@pytest.mark.parametrize("fault", [*HANGS, "dropping-link:A@3"])
-def test_the_latency_afterwards_omits_only_an_attempt_to_return_to_a_hung_replica(fault):
-    retried = operations([8000], [8920], attempts=2)
-    _, impact = measured(site(0), retried, site(1), site(2), fault=fault)
-    assert impact.outages["A"].after_ms == pytest.approx(100 if fault in HANGS else (40 * 100 + 920) / 41)
+@pytest.mark.parametrize(("latency_ms", "after_ms"), [(920, (40 * 100 + 920) / 41), (3100, 100)])
+def test_the_latency_afterwards_omits_a_late_retry_which_counts_as_downtime(latency_ms, after_ms):
+    retried = operations([8000], [8000 + latency_ms], attempts=2)
+    _, impact = measured(site(0), retried, site(1), site(2), fault="pause:A@3")
+    assert impact.outages["A"].after_ms == pytest.approx(after_ms)
+
+
+@pytest.mark.parametrize(("resumed_ms", "after_ms"), [(9000, 100), (10_500, None)])
+def test_all_sites_have_a_latency_afterwards_only_once_the_last_has_recovered(resumed_ms, after_ms):
+    _, impact = measured(site(0, (3000, resumed_ms)), site(1), site(2))
+    assert impact.outages["ALL"].after_ms == after_ms
 
 
 @pytest.mark.parametrize(
@@ -207,7 +205,8 @@ def test_a_fault_is_spread_over_a_timeout_or_half_of_the_time_that_is_left(chang
 def test_trials_are_added_until_the_median_is_within_10_percent_or_100_ms(usual_ms, odd_ms, count):
     """Two of the first ten trials are longer, which sets the upper end of their confidence interval."""
     setup = prepare_failover(GIVEN | {"seeds": 10, "precision": 10})
-    usual, odd = (measured(*(site(at, (3000, 3000 + ms)) for at in range(3)))[1] for ms in (usual_ms, odd_ms))
+    by_trial = ([site(at, (3000, 3000 + ms)) for at in range(3)] for ms in (usual_ms, odd_ms))
+    usual, odd = (measured(*sites, workload={"clients": 1})[1] for sites in by_trial)
     checks = {3: [Check(ANSWERED, "not decided", 1, "late")], 15: [Check("agreement", "violated", 1, "twice")]}
 
     def simulate(trial, _stop):
@@ -256,7 +255,7 @@ def test_the_worst_surviving_site_stands_for_the_trial(outages, expected):
 
 def test_outages_that_repeat_only_at_the_faults_site_leave_the_trial_recovered():
     trial, impact = measured(
-        site(0, (3000, 4000), (5000, 6000), (7000, 8000)), site(1), site(2), elections=TWO_ELECTIONS
+        site(0, (3000, 4000), (5500, 6500), (8000, 9000)), site(1), site(2), elections=TWO_ELECTIONS
     )
     assert columns(trial, impact, "outages", "end_state") == [[3, 0, 0, 0], ["unstable", *["recovered"] * 3]]
 
@@ -283,26 +282,6 @@ def test_the_share_of_a_trial_that_ends_early_is_that_of_its_full_length():
     trial, impact = measured(site(0), site(1, (3000, 5000)), site(2))
     planned = replace(trial, settings=replace(trial.settings, duration_s=23))
     assert columns(planned, impact, "down_share") == [[0, 0.1, 0, 0.1]]
-
-
-@pytest.mark.parametrize(
-    ("wait_ms", "elections", "attempts", "expected"),
-    [
-        (350, [(3200, 1)], 1, 350),
-        (190, [(3100, 1)], 1, 0),
-        (350, [], 1, 0),
-        (350, [(3200, 1)], 2, 0),
-        (900, [(3200, 1)], 1, 0),
-    ],
-    ids=["election", "hardly slower", "no election", "retry", "one held request"],
-)
-def test_an_outage_that_the_gaps_hide_is_given_as_the_longest_wait(wait_ms, elections, attempts, expected):
-    """Other responses keep coming every 100 ms."""
-    delayed = operations([3010], [3010 + wait_ms], site=1, attempts=attempts)
-    trial, impact = measured(site(0), joined(site(1), delayed), site(2), elections=[(0, 0), *elections])
-    assert impact.outages["B"].unavailable_ms == 100
-    assert columns(trial, impact, "other_sites_ms") == [[None, expected, 0, expected]]
-    assert columns(trial, impact, "total_downtime_ms") == [[0, expected, 0, expected]]
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 import pandas as pd
 import pytest
 from msgspec.structs import replace
-from operation_tables import every, joined, operations
+from operation_tables import every, joined, observed, operations
 from small import SITES
 
 import consensus_bench
@@ -11,8 +11,8 @@ from consensus_bench.experiments.failover.tables import rows_of_trial
 from consensus_bench.experiments.failover.trial import probed_trials, trials
 from consensus_bench.folder.failover import FAILOVER
 from consensus_bench.measure.light_load import without_hiding_probes
-from consensus_bench.measure.metrics.downtime import TrialEvents, longest_gap
 from consensus_bench.measure.metrics.end_state import are_probes
+from consensus_bench.measure.metrics.periods import outages_of
 from consensus_bench.measure.operations import operations_of, window_of
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.reruns.crashes import failover_scene
@@ -122,8 +122,8 @@ def gap_ms(protocol, own):
     """The longest gap at a site whose probes are always served."""
     settings = replace(trial_of(protocol).settings, duration_s=10.0)
     table = joined(own, every(50, 500, 10_000, latency_ms=3, key=FIRST_PROBE_KEY, client=3))
-    events = TrialEvents(window_of(settings), 2 * 10**9, [], [])
-    return len(longest_gap(without_hiding_probes(table, settings), events)) / 1e6
+    seen = observed(window_of(settings), 2 * 10**9, open_loop=True)
+    return len(outages_of(without_hiding_probes(table, settings), seen).longest_gap) / 1e6
 
 
 @pytest.mark.parametrize(

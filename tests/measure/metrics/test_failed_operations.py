@@ -4,18 +4,18 @@ import math
 
 import numpy as np
 import pytest
-from operation_tables import MS, every, joined, operations, window
+from operation_tables import MS, every, joined, observed, operations, outage_in, window
 
 from consensus_bench.measure.lateness import lateness
 from consensus_bench.measure.metrics.availability import SiteRun, in_time_share, silence_ms, site_metrics
 from consensus_bench.measure.metrics.backlog import backlog
-from consensus_bench.measure.metrics.gaps import longest_wait_ms, outages_ms
 from consensus_bench.measure.metrics.histograms import LatencyHistograms
 from consensus_bench.measure.metrics.latency import latency_samples, pooled, summarise
-from consensus_bench.measure.metrics.outage import outage
+from consensus_bench.measure.metrics.latency_outages import longest_wait_ms, outages_ms
 from consensus_bench.measure.metrics.weighted import weighted_over_runs, weighted_survival
 
 WINDOW = window(0, 10_000, is_open_loop=True)
+SEEN = observed(WINDOW, 3000 * MS, open_loop=True)
 
 
 def failing(due_ms, after_ms=5, **columns):
@@ -80,24 +80,26 @@ OUTAGE = joined(every(100, 0, 3000, 10), failing(range(3000, 6000, 100)), every(
 
 def test_giving_up_does_not_shorten_an_outage():
     assert silence_ms(SiteRun(OUTAGE, WINDOW, open_loop=True)) == 3010
-    assert outages_ms(OUTAGE, ["a"], WINDOW, [], []) == {"a": 3010, "ALL": 3010}
+    assert outages_ms(OUTAGE, ["a"], SEEN, has_faults=True) == {"a": 3010, "ALL": 3010}
     assert longest_wait_ms(OUTAGE, WINDOW) == math.inf
 
-    found = outage(OUTAGE, WINDOW, 3000 * MS)
+    found = outage_in(OUTAGE, WINDOW, 3000 * MS)
     assert (found.unavailable_ms, found.ongoing, found.after_ms) == (3010, False, 10)
     assert (found.failed, found.waited, found.concerned, found.longest_wait_ms) == (30, 30, 70, math.inf)
-    assert lateness(OUTAGE, (), WINDOW, 3000 * MS, open_loop=True).late_ms == 3000
+    assert lateness(OUTAGE, (), SEEN, WINDOW.end_ns).late_ms == 3000
 
 
 def test_failures_until_the_end_are_no_recovery():
     rows = joined(every(100, 0, 3000, 10), failing(range(3000, 10_000, 100)))
-    assert outage(rows, WINDOW, 3000 * MS).ongoing
-    assert outages_ms(rows, ["a"], WINDOW, [], [])["a"] == math.inf
+    assert outage_in(rows, WINDOW, 3000 * MS).ongoing
+    assert outages_ms(rows, ["a"], SEEN, has_faults=True)["a"] == math.inf
 
 
-def test_there_is_no_mean_after_a_fault_while_requests_fail():
-    found = outage(joined(every(100, 0, 10_000, 10), failing(range(3050, 10_000, 500))), WINDOW, 3000 * MS)
-    assert (found.before_ms, found.after_ms) == (10, None)
+def test_the_latency_afterwards_leaves_out_failures_which_count_as_downtime():
+    rows = joined(every(100, 0, 10_000, 10), failing(range(3050, 10_000, 500)))
+    found = outage_in(rows, WINDOW, 3000 * MS, open_loop=True)
+    assert (found.before_ms, found.after_ms, found.failed) == (10, 10, 14)
+    assert lateness(rows, (), SEEN, WINDOW.end_ns).late_ms == 14 * 50
 
 
 def test_a_load_is_not_sustained_by_dropping_a_part_of_it():

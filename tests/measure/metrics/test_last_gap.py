@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from consensus_bench.measure.metrics.availability import response_gaps, whole_gaps
+from consensus_bench.measure.metrics.availability import whole_gaps
 from consensus_bench.measure.operations import Operations, Window
 
 MS = 1_000_000
@@ -17,5 +17,5 @@ def test_clients_that_wait_for_their_timeout_do_not_silence_the_others(served_un
     due, response = MS * np.array(sorted(served + AT_A_CRASHED_REPLICA)).T
     rows = Operations.from_columns(len(due), due_ns=due, answered_ns=response)
 
-    begin, end = whole_gaps(rows, WINDOW, response_gaps(rows, WINDOW))
+    begin, end = whole_gaps(rows, WINDOW)
     assert (end - begin).max() == longest_ms * MS

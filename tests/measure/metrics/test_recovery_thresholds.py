@@ -3,12 +3,12 @@
 from math import inf
 
 import pytest
-from operation_tables import GET, MS, every, joined, operations, window
+from operation_tables import GET, MS, every, joined, operations, outage_in, window
 
 from consensus_bench.measure.metrics.availability import site_metrics
 from consensus_bench.measure.metrics.definition import is_open_gap
 from consensus_bench.measure.metrics.end_state import drained_ns, end_state, latency_trend
-from consensus_bench.measure.metrics.outage import outage, worst_interval_ns
+from consensus_bench.measure.metrics.outage import longest_wait
 
 BEFORE = every(100, 0, 3000)
 TRIAL = window(1000, 11_000)
@@ -29,14 +29,14 @@ def test_a_response_is_late_after_one_second(latency_ms, of_operations, of_time)
 )  # fmt: skip
 def test_an_operation_is_delayed_after_one_second(due, answered, waited, longest_ms, delayed_share):
     table = joined(BEFORE, operations([due, 3100], [answered, 3150], committed=[due, 3150]))
-    found = outage(table, TRIAL, FAULT)
+    found = outage_in(table, TRIAL, FAULT)
     assert (found.waited, found.longest_wait_ms, found.delayed_share) == (waited, longest_ms, delayed_share)
     assert found.held == (waited if answered else 0)
 
 
 def test_reads_do_not_hide_an_outage_of_the_writes():
     reads = every(20, 0, 11_000, kind=GET)
-    ended = outage(joined(reads, BEFORE, operations([3000], [5500]), every(250, 5500, 11_000)), TRIAL, FAULT)
+    ended = outage_in(joined(reads, BEFORE, operations([3000], [5500]), every(250, 5500, 11_000)), TRIAL, FAULT)
     assert (ended.unavailable_ms, ended.write_unavailable_ms, ended.usual_ms, ended.write_usual_ms) == (
         20,
         2500,
@@ -50,7 +50,7 @@ def test_reads_do_not_hide_an_outage_of_the_writes():
         250,
     )
     assert (ended.before_ops, ended.after_ops, ended.held_ms, ended.write_ongoing) == (60, 54, 0, False)
-    endless = outage(joined(reads, BEFORE, operations([3000], [None])), TRIAL, FAULT)
+    endless = outage_in(joined(reads, BEFORE, operations([3000], [None])), TRIAL, FAULT)
     assert (endless.ongoing, endless.write_ongoing) == (False, True)
 
 
@@ -58,35 +58,35 @@ def test_reads_do_not_hide_an_outage_of_the_writes():
 def test_throughput_has_recovered_at_90_percent(lost, recovered_ms):
     """Responses come every 100 ms, but the first ones from the fault on are missing."""
     table = joined(every(100, 0, 2900), every(100, 2900 + 100 * lost, 11_000))
-    assert outage(table, TRIAL, FAULT).recovered_ms == recovered_ms
+    assert outage_in(table, TRIAL, FAULT).recovered_ms == recovered_ms
 
 
 @pytest.mark.parametrize(("settled_ms", "after_ms"), [(10_000, 100), (10_001, None)])
 def test_the_latency_afterwards_needs_a_second(settled_ms, after_ms):
-    assert outage(every(100, 0, 11_000), TRIAL, FAULT, settled_ms * MS).after_ms == after_ms
+    assert outage_in(every(100, 0, 11_000), TRIAL, FAULT, settled_ms * MS).after_ms == after_ms
 
 
 @pytest.mark.parametrize(
-    ("usual_ms", "left_ms", "ongoing"), [(100, 200, False), (100, 201, True), (750, 1000, False), (750, 1001, True)]
+    ("usual_ms", "left_ms", "ongoing"), [(100, 199, False), (100, 200, True), (750, 849, False), (750, 850, True)]
 )
-def test_a_last_gap_is_an_outage_after_two_usual_ones_or_a_second(usual_ms, left_ms, ongoing):
+def test_a_last_gap_is_an_outage_100_ms_above_the_usual_one(usual_ms, left_ms, ongoing):
     table = joined(every(usual_ms, 0, 6000), operations([6000], [None]))
-    assert outage(table, window(0, 6000 + left_ms), FAULT).ongoing is ongoing
+    assert outage_in(table, window(0, 6000 + left_ms), FAULT).ongoing is ongoing
 
 
-def test_the_worst_interval_is_the_longest_gap_or_wait_after_the_fault():
+def test_the_longest_wait_after_the_fault_ends_with_the_trial():
     table = operations([1000, 3000, 3500, 9000], [3000, 4000, 4700, 12_000])
-    assert worst_interval_ns(table[:3], TRIAL, FAULT, by_gap=True) == (3000 * MS, 4000 * MS)
-    assert worst_interval_ns(table[:3], TRIAL, FAULT, by_gap=False) == (3500 * MS, 4700 * MS)
-    assert worst_interval_ns(table, TRIAL, FAULT, by_gap=False) == (9000 * MS, 11_000 * MS)
-    assert worst_interval_ns(table[:1], TRIAL, FAULT, by_gap=False) == (FAULT, FAULT)
+    assert longest_wait(table[:3], TRIAL, FAULT) == range(3500 * MS, 4700 * MS)
+    assert longest_wait(table, TRIAL, FAULT) == range(9000 * MS, 11_000 * MS)
+    assert longest_wait(table[:1], TRIAL, FAULT) == range(FAULT, FAULT)
 
 
 @pytest.mark.parametrize(
     ("name", "row", "is_open"),
     [
         ("silence_ms", {"unanswered": "1"}, True), ("silence_ms", {"unanswered": "", "failed": 1}, False),
-        ("downtime_ms", {"failed": 1}, True), ("other_sites_ms", {"downtime_ms": "inf"}, True),
+        ("downtime_ms", {"failed": 1, "cause": "no majority"}, True), ("downtime_ms", {"failed": 1}, False),
+        ("other_sites_ms", {"downtime_ms": "inf"}, True),
         ("unavailable_ms", {"failed": 0, "downtime_ms": 900}, False), ("elect_ms", {"failed": 1}, False),
         ("write_unavailable_ms", {"write_ongoing": True}, True), ("write_unavailable_ms", {"failed": 1}, False),
     ],
@@ -157,10 +157,10 @@ def draining(peak_ms, until_ms, site=0):
     [(1000, 6000, 200), (1000, 8500, 200), (1000, 10_500, None), (1000, 13_000, None), (1000, 30_000, None)],
 )
 def test_the_latency_afterwards_needs_a_backlog_that_has_drained(peak_ms, until_ms, after_ms):
-    found = outage(draining(peak_ms, until_ms), TRIAL, FAULT, drains=True)
+    found = outage_in(draining(peak_ms, until_ms), TRIAL, FAULT, drains=True)
     assert found.after_ms == (after_ms and pytest.approx(after_ms, rel=0.05))
 
 
 def test_the_backlog_of_a_small_site_counts_too():
     small = draining(1000, 13_000, site=1)
-    assert outage(joined(every(1, 0, 11_000, 200), small), TRIAL, FAULT, drains=True).after_ms is None
+    assert outage_in(joined(every(1, 0, 11_000, 200), small), TRIAL, FAULT, drains=True).after_ms is None

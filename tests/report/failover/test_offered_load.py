@@ -2,7 +2,7 @@
 
 import numpy as np
 import pytest
-from operation_tables import MS, every, operations, window
+from operation_tables import MS, every, observed, operations, window
 
 import consensus_bench
 from consensus_bench.folder.typed_manifest import RecordedScenario
@@ -43,6 +43,6 @@ def test_without_a_cluster_two_retries_triple_the_offered_load(tmp_path):
 
 def test_failures_raise_the_latency_of_their_bin_and_are_no_goodput():
     rows = operations([100, 200, 300, 1100, 1200], [110, 220, 330, 1110, None], failed=[None] * 4 + [1205])
-    trial = StoredTrial("raft", "1", rows, window(0, 2000), 0)
+    trial = StoredTrial("raft", "1", rows, observed(window(0, 2000), 0, open_loop=True))
     bins = timeline._bins_of(trial, np.arange(3.0), (), RecordedScenario())
     assert bins[["ops", "offered_ops", "max_ms"]].to_numpy().tolist() == [[3, 3, 30], [1, 2, np.inf]]

@@ -65,15 +65,15 @@ def test_one_site_is_enough_to_show_the_availability(cells, expected):
     assert [row.site for row in latency_topic(runs).by_site if row.condition == "availability"] == ["a", "b"] * expected
 
 
-def test_a_gap_is_the_longest_of_any_run_and_counts_are_totals():
+def test_an_outage_is_the_longest_of_any_run_and_failed_requests_are_those_of_one():
     runs = runs_with(silence_ms=[1100, 1500, 1200], unanswered=[0, 1, 0], given_up=[1, 2, 3], leader_changes=[1, 2, 0])
     runs = changed(runs, "site == 'b'", silence_ms=4000, in_time_share=0.5)
     row = availability_row(runs)
     assert values([row], "raft") == {
-        "in_time_share": 1, "outage_ms": 1500, "site_outage_ms": 4000, "unanswered": 1, "given_up": 6,
+        "in_time_share": 1, "outage_ms": 1500, "site_outage_ms": 4000, "failed": 1 / 3, "given_up": 6,
         "leader_changes": 2,
     }  # fmt: skip
-    assert [each.cells["raft"][0].is_least for each in row.details] == [True, True, False, False, False]
+    assert not any(each.cells["raft"][0].is_least for each in row.details), "a failed request leaves no outage open"
     assert all(each.condition == "availability" and each.label for each in row.details)
     assert "most" in row.details[-1].label
     assert values([availability_row(runs, "b")], "raft") == {"in_time_share": 0.5}

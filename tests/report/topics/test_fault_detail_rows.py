@@ -55,12 +55,12 @@ def test_the_trials_whose_fault_hit_a_site_have_a_row_apart():
 
 
 @pytest.mark.parametrize(("waited", "concerned", "share"), [([1, 2, 3], 8, 0.25), ([1, 0, 0], [1, 0, 0], 1), (0, 0, 0)])
-def test_a_site_counts_its_operations_over_all_trials_and_an_open_gap_is_endless(waited, concerned, share):
+def test_a_site_counts_its_operations_per_trial_and_an_open_gap_is_endless(waited, concerned, share):
     columns = {"unavailable_ms": [500.0, 700.0, 100.0], "ongoing": [False, False, True], "usual_ms": [10, 20, 90]}
     columns |= {"waited": waited, "concerned": concerned, "retried": [1, 0, 4], "given_up": 0, "failed": 0}
     [row] = site_operation_rows(trials_of(crashes("raft", [0] * 3, **columns, before_ops=400.0, after_ops=300.0)))
     assert values([row], "raft") == {
-        "gap_p50_ms": 700, "gap_max_ms": inf, "usual_gap_p50_ms": 20, "slow_share": share, "retried": 5,
+        "gap_p50_ms": 700, "gap_max_ms": inf, "usual_gap_p50_ms": 20, "slow_share": share, "retried": 5 / 3,
         "before_ops": 400, "after_ops": 300,
     }  # fmt: skip
     assert (row.condition, row.label, row.measures[0].better) == ("failover", "a", "")

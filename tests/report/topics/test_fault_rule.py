@@ -4,7 +4,7 @@ from math import inf, nan
 
 import pandas as pd
 import pytest
-from fault_rows import OBSERVED_MS, cells, crashes, scores_of, topic_of, verdict_of
+from fault_rows import cells, crashes, scores_of, topic_of, verdict_of
 
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.ranking import duel, side, verdict
@@ -52,7 +52,7 @@ def test_a_trade_off_needs_a_clear_lead_in_both_rows():
 
 def test_one_clear_pair_makes_no_trade_off_in_a_row_that_is_unclear():
     topic = topic_of(harmed("a", 2400, [113, 173] * 4), harmed("b", 2400, 130), harmed("c", 1000, 151))
-    assert best_column(topic) == {"the average user": "c", "latency rises by": "unclear"}
+    assert best_column(topic) == {"the average user": "c", "latency rises by (after)": "unclear"}
     assert (verdict_of(topic)["kind"], duel(topic.deciding_rows, "c", "a").kind) == ("uncertain", "win")
 
 
@@ -63,7 +63,7 @@ def test_noise_between_two_protocols_does_not_hide_their_lead_over_a_third():
 def test_a_trade_off_names_the_best_of_each_row():
     topic = topic_of(harmed("a", NOISY_MS, 80), harmed("b", 2000, 80), harmed("c", 5000, 20))
     found = verdict(topic.deciding_rows)
-    assert best_column(topic) == {"the average user": "a, b", "latency rises by": "c"}
+    assert best_column(topic) == {"the average user": "a, b", "latency rises by (after)": "c"}
     assert (found.kind, [side(row, 0, found.front) for row in topic.deciding_rows]) == (
         "trade-off",
         [("a", "b"), ("c",)],
@@ -107,11 +107,28 @@ def test_a_backlog_has_no_finite_downtime_and_makes_the_average_a_lower_bound():
     assert cells(topic_of(stormed))["the average user"] == ["≥ 17 / ≥ 17"]
 
 
-@pytest.mark.parametrize(("state", "share"), [("backlogged", 0.9), ("recovered", 0.01)])
-def test_late_requests_count_for_the_share_of_time_down_of_a_backlog(state, share):
-    columns = {"average_downtime_ms": 0.9 * OBSERVED_MS, "total_downtime_ms": 400, "outages": 2, "down_share": 0.01}
-    trials = crashes("a", [190] * 3, end_state=state, served_ops=364, offered_ops=440, **columns)
-    assert scores_of(trials)["down_share_p50"] == {"a": pytest.approx(share)}
+@pytest.mark.parametrize(("state", "is_shown"), [("unstable", True), ("recovered", False)])
+def test_only_repeating_outages_have_a_share_of_the_time_which_depends_on_the_trials_length(state, is_shown):
+    trials = crashes("a", [190] * 3, end_state=state, total_downtime_ms=400, outages=2, down_share=0.01)
+    assert ("down_share_p50" in {row.measures[0].key for row in topic_of(trials).rows}) == is_shown
+    assert scores_of(trials)["down_share_p50"] == {"a": 0.01}
+
+
+def test_failed_requests_are_those_of_one_trial_however_many_trials_a_protocol_gets():
+    scores = scores_of(crashes("a", [2000] * 9, failed=[120, 128, 139] * 3), crashes("b", [0] * 3, failed=[30, 34, 38]))
+    found = [scores[name] for name in ("failed_p50", "failed_max", "failed")]
+    assert found == [{"a": 128, "b": 34}, {"a": 139, "b": 38}, {"a": 129, "b": 34}]
+
+
+@pytest.mark.parametrize(("failed", "is_shown"), [(0, False), ([0, 0, 1], True)])
+def test_the_row_on_failed_requests_appears_if_any_protocol_has_some(failed, is_shown):
+    topic = topic_of(crashes("a", [2000] * 3, failed=0), crashes("b", [0] * 3, failed=failed))
+    assert ("failed_p50" in {row.measures[0].key for row in topic.rows}) == is_shown
+
+
+@pytest.mark.parametrize(("rises_ms", "expected_ms"), [([-20, 20] * 4, 0), ([-20, 40] * 4, 10), ([-40, 20] * 4, 0)])
+def test_the_rise_is_the_difference_of_the_mean_latencies_and_never_a_fall(rises_ms, expected_ms):
+    assert scores_of(harmed("a", 2000, rises_ms))["latency_rise_ms"] == {"a": expected_ms}
 
 
 @pytest.mark.parametrize("other_ms", [0, inf])

@@ -15,18 +15,18 @@ _FAR_SLOWER: Final = 2
 
 def latency_groups(rows: Frame) -> dict[str, Frame]:
     """Split ``rows`` if the fault's site varies between trials, or if it alone ends up far slower than before."""
-    hit = rows[_at_fault(rows)]
-    others = rows[~_at_fault(rows)]
+    hit = rows[is_at_fault(rows)]
+    others = rows[~is_at_fault(rows)]
     if not (len(hit) and len(others)):
         return {}
-    varies = _at_fault(rows).groupby([rows["protocol"], rows["site"]]).nunique().gt(1).any()
+    varies = is_at_fault(rows).groupby([rows["protocol"], rows["site"]]).nunique().gt(1).any()
     return {"the fault's site": hit, "the other sites": others} if varies or slows_only_its_site(rows) else {}
 
 
 def slows_only_its_site(rows: Frame) -> bool:
     """Whether, under some protocol, the fault's site is far slower than before and than the others."""
-    hit = rows[_at_fault(rows)].groupby("protocol")[["before_ms", "after_ms"]].mean()
-    others_ms = rows[~_at_fault(rows)].groupby("protocol")["after_ms"].mean()
+    hit = rows[is_at_fault(rows)].groupby("protocol")[["before_ms", "after_ms"]].mean()
+    others_ms = rows[~is_at_fault(rows)].groupby("protocol")["after_ms"].mean()
     return bool(
         (hit["after_ms"].gt(_FAR_SLOWER * hit["before_ms"]) & hit["after_ms"].gt(_FAR_SLOWER * others_ms)).any()
     )
@@ -34,11 +34,12 @@ def slows_only_its_site(rows: Frame) -> bool:
 
 def with_and_without_fault(rows: Frame, name: str) -> dict[str, Frame]:
     """Label the ``rows`` of one protocol at the site ``name``. If only some trials hit it, they get a label apart."""
-    is_hit = _at_fault(rows)
+    is_hit = is_at_fault(rows)
     if is_hit.nunique() == 2:
         return {name: rows[~is_hit], f"{name}, with the fault": rows[is_hit]}
     return {name: rows} if len(rows) else {}
 
 
-def _at_fault(rows: Frame) -> Series:
+def is_at_fault(rows: Frame) -> Series:
+    """Mark the rows of the fault's site."""
     return rows.reindex(columns=["crashed", "lost_replica", ON_FAULTY_LINKS]).eq(1).any(axis="columns")
