@@ -29,7 +29,7 @@ SHOWN = [
 @number("COUNT", "--runs", default=200, help="Run this many random scenarios, with consecutive seeds.")
 @number("SEED", "--seed", default=1, help="Set the seed of the first run.")
 @number("COUNT", "--replicas", help="Use this cluster size in every run.  [default: random]")
-@number("COUNT", "--keys-per-command", default=1, help="Give each command up to this many keys.")
+@number("COUNT", "--keys-per-command", help="Give each command up to this many keys.  [default: random]")
 @set_option
 @number("COUNT", "--shrink", help="Minimize up to this many failures.  [default: the shortest of each property]")
 @click.option("--fail-fast", is_flag=True, help="Stop at the first violation. Without the flag, the command resumes.")

@@ -109,13 +109,16 @@ def _in_requests(old: TraceFile, new: TraceFile) -> Iterator[_Difference]:
         yield "requests", len(old.rows), len(new.rows)
 
 
-def _more_keys(trace: TraceFile, number: int) -> tuple[int, ...]:
-    return () if trace.more_keys is None else tuple(trace.more_keys[number])
+def _more_keys(trace: TraceFile, number: int) -> str:
+    """Format the further keys of a request."""
+    keys = () if trace.more_keys is None else trace.more_keys[number]
+    only_read = 0 if trace.only_read is None else trace.only_read[number]
+    return "".join(f"+{key}" for key in keys) + (f" ({only_read} only read)" if only_read else "")
 
 
 def _request(trace: TraceFile, number: int) -> str:
     time_ns, key, size, kind = trace.rows[number].tolist()
-    keys = "+".join(map(str, (key, *_more_keys(trace, number))))
+    keys = f"{key}{_more_keys(trace, number)}"
     return f"{KINDS[kind]} key {keys} at {time_ns / 1e6:.12g} ms" + ("" if size == NO_SIZE else f", {size} bytes")
 
 

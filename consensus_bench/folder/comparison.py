@@ -40,7 +40,8 @@ class Split(NamedTuple):
 KEY_SETTINGS: Final = (
     "workload.name", "workload.keys", "workload.conflict", "workload.records", "workload.hot_keys",
     "workload.hot_move_every", "workload.inserts", "workload.layout", "workload.preloaded", "workload.zipf_constant",
-    "workload.locality", "workload.private_keys", "workload.keys_per_command", "trace",
+    "workload.locality", "workload.private_keys", "workload.keys_per_command", "workload.written_keys",
+    "workload.written_share", "trace",
 )  # fmt: skip
 """The settings that decide which keys the clients use."""
 HEAVY_LOAD: Final = "heavy_load"

@@ -8,6 +8,7 @@ from typing import Final
 
 import msgspec
 
+from consensus_bench.contract import Command
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.workloads.trace_replay import Replay
 from consensus_bench.simulation.workload import Operation, Workload, operations, with_locality
@@ -32,8 +33,7 @@ def hot_write_share(manifest: Manifest, replayed: Iterable[_Operation] = ()) -> 
 
     The operations of a trace cannot be drawn, so only the ``replayed`` ones count.
     """
-    recorded = msgspec.structs.asdict(manifest.workload)
-    workload = Workload(**{name: value for name, value in recorded.items() if value is not None})
+    workload = manifest.workload.as_workload()
     sites = len(manifest.client_sites)
     if sites == 1 or workload.inserts:
         return 0.0
@@ -46,7 +46,7 @@ def hot_write_share(manifest: Manifest, replayed: Iterable[_Operation] = ()) -> 
         sample = [(site, kind, (key,)) for site, kind, key in replayed]
     else:
         drawn = drawn_operations(workload, 1, sites, loads)
-        sample = [(site, kind, (key, *more_keys)) for site, (kind, key, _, _, more_keys) in drawn]
+        sample = [(site, operation[0], Command(site, 0, *operation).written_keys) for site, operation in drawn]
 
     writers = defaultdict(list)
     for site, kind, keys in sample:

@@ -87,6 +87,8 @@ class RecordedWorkload(msgspec.Struct, frozen=True):
     locality: float | None = None
     private_keys: int | None = None
     keys_per_command: int = 1
+    written_keys: int | None = None
+    written_share: float | None = None
 
     @property
     def stated_keys(self) -> str:
@@ -94,10 +96,23 @@ class RecordedWorkload(msgspec.Struct, frozen=True):
         return "several" if self.keys in ("trace", "trace-mix") else f"{self.keys_per_command:,}"
 
     @property
+    def stated_writes(self) -> str:
+        """How many of them a write changes, to follow ``stated_keys``. It is empty if that is all."""
+        workload = self.as_workload()
+        if not workload.has_read_keys:
+            return ""
+        if workload.from_trace:
+            return ", some only read"
+        return f", {'about ' * (self.written_keys is None)}{workload.mean_written:.3g} of them written"
+
+    @property
     def shares_keys(self) -> bool:
         """See ``Workload.shares_keys``."""
-        settings = {name: getattr(self, name) for name in ("keys", "conflict", "locality", "reads", "inserts")}
-        return Workload(**settings).shares_keys
+        return self.as_workload().shares_keys
+
+    def as_workload(self) -> Workload:
+        """The workload with the recorded settings."""
+        return Workload(**{name: value for name, value in msgspec.structs.asdict(self).items() if value is not None})
 
 
 class _Site(msgspec.Struct, frozen=True):

@@ -77,7 +77,7 @@ def _estimated_s(weights: Sequence[float], each_s: float, jobs: int) -> float:
 def _seconds_per_operation(setup: Setup, entry: ProtocolEntry, operations: int) -> float:
     """Time a light open loop, without faults and user processes."""
     workload = setup.workload
-    capacity = leader_capacity(setup.profile, len(setup.sites), workload.size, workload.key_count) or math.inf
+    capacity = leader_capacity(setup.profile, len(setup.sites), workload.size_per_key, workload.key_count) or math.inf
     rate = min(_SAMPLE_OPERATIONS, capacity / 2)
     short = replace(setup.scenario, sweep_warmup=0.0, load_duration=operations / rate)
     run = plan_run(replace(setup, scenario=short), "load", entry, short.seeds[0], rate)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from consensus_bench.contract import Command, ConfigError, PropertyViolated, user_code
+from consensus_bench.contract import NOOP, Command, ConfigError, PropertyViolated, user_code
 from consensus_bench.contract.errors import HostError
 from consensus_bench.contract.text import explain
 from consensus_bench.measure.metrics.backlog import backlog
@@ -53,7 +53,7 @@ _TRACEBACK_FOLDERS: Final = re.compile(r"""(?<=File ")(?:[^"\n]*[/\\](?=consensu
 """A stored traceback names a file by its path in this package, or else by its name alone."""
 NO_ERROR: Final = "the protocol runs without an error"
 
-type _MoreKeys = Mapping[tuple[int, int], tuple[int, ...]]
+type _ByRequest = Mapping[tuple[int, int], Command]
 
 
 def violation_in_repeat(repeat: Outcome, change: str) -> Outcome:
@@ -169,7 +169,7 @@ def _verified(world: World, operations: Operations, progress: Callable[[float], 
         failure = _guarded(world, lambda: checks.append(settle_and_check(world, operations, progress)))
         if failure is not None:
             return failure
-    if world.population.more_keys:
+    if world.population.with_more_keys:
         order = world.verifier.final_commands()
         checks.append(check_real_time(order, as_attempted(operations), world.options, world.verifier.writes_seen()))
     return Outcome(checks, None if any(check.verdict == "violated" for check in checks) else numbers)
@@ -191,7 +191,7 @@ def _guarded(world: World, simulate: Callable[[], None]) -> Outcome | None:
 
 def _check_clients(world: World, operations: Operations) -> list[Check]:
     """Check the chosen commands and the responses against the requests. A violation names its group, if it has one."""
-    requested = check_requested(world.verifier.chosen(), operations, world.population.more_keys)
+    requested = check_requested(world.verifier.chosen(), operations, world.population.with_more_keys)
     checks = [requested, *check_history(operations)]
     groups = world.groups
     if groups is None or all(check.verdict != "violated" for check in checks):
@@ -243,10 +243,12 @@ def _sorted(world: World) -> Operations:
     return ordered if world.visible_stores is None else with_staleness(ordered, world.visible_stores.checker.served)
 
 
-def check_requested(chosen: Iterable[Command], operations: Operations, more_keys: _MoreKeys | None = None) -> Check:
+def check_requested(
+    chosen: Iterable[Command], operations: Operations, with_more_keys: _ByRequest | None = None
+) -> Check:
     """Check that every chosen command matches a request in client, sequence number, kind, keys and value.
 
-    ``operations`` has only first keys. ``more_keys`` has the others, by client and sequence number.
+    ``operations`` has only first keys. ``with_more_keys`` has the requests with several, by client and sequence number.
     """
     import numpy as np
 
@@ -261,15 +263,20 @@ def check_requested(chosen: Iterable[Command], operations: Operations, more_keys
         if invalid is not None:
             detail = explain("{} is chosen, but no client submitted it", invalid)
             return Check(NON_TRIVIALITY, "violated", compared, detail)
-        if more_keys and (changed := _with_other_keys(commands, more_keys)):
-            template = "{} is chosen with other keys than its client gave it: a protocol must keep command.more_keys"
-            return Check(NON_TRIVIALITY, "violated", compared, explain(template, changed))
+        if with_more_keys and (changed := _with_other_keys(commands, with_more_keys)):
+            rule = "a protocol must keep command.more_keys and command.only_read"
+            detail = explain("{} is chosen with other keys than its client gave it: {}", changed, rule)
+            return Check(NON_TRIVIALITY, "violated", compared, detail)
     return Check(NON_TRIVIALITY, "holds", compared, "every chosen command was submitted by a client")
 
 
-def _with_other_keys(commands: Iterable[Command], more_keys: _MoreKeys) -> Command | None:
-    """Return one of ``commands`` whose further keys are not those of its request, if there is one."""
-    return next((each for each in commands if each.more_keys != more_keys.get((each.client, each.sequence), ())), None)
+def _with_other_keys(commands: Iterable[Command], requests: _ByRequest) -> Command | None:
+    """Return one of ``commands`` whose further keys or their kinds are not those of its request, if there is one."""
+    for command in commands:
+        request = requests.get((command.client, command.sequence), NOOP)
+        if command.more_keys != request.more_keys or command.only_read != request.only_read:
+            return command
+    return None
 
 
 def _unrequested(commands: Sequence[Command], requested: Integers, counts: Integers) -> Command | None:

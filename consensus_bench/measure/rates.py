@@ -47,13 +47,13 @@ def expected_site_rates(geography: Geography, profile: Profile, workload: Worklo
     by_leader = [_latencies_ms(geography, profile, workload, reads, leader) for leader in geography.replicas]
     cycles_ms = [max(ms + workload.think_ms, _SHORTEST_CYCLE_MS) for ms in min(by_leader, key=sum)]
     rates = [1000 * workload.clients / ms for ms in cycles_ms]
-    capacity = leader_capacity(profile, len(geography.replicas), workload.size, workload.key_count) or math.inf
+    capacity = leader_capacity(profile, len(geography.replicas), workload.size_per_key, workload.key_count) or math.inf
     return [rate * min(1, capacity / sum(rates)) for rate in rates]
 
 
 def queued_ms(geography: Geography, profile: Profile, workload: Workload) -> float:
     """Return how long a leader needs for the operations that ``workload`` has in flight at any time."""
-    capacity = leader_capacity(profile, len(geography.replicas), workload.size, workload.key_count) or math.inf
+    capacity = leader_capacity(profile, len(geography.replicas), workload.size_per_key, workload.key_count) or math.inf
     in_flight = workload.rate * longest_round_s(geography, profile)
     if not workload.rate:
         thinking = expected_rate(geography, profile, workload) * workload.think_ms / 1000

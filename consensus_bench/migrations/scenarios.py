@@ -55,12 +55,21 @@ def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}
     if version >= SCENARIO_VERSION:
         return Migrated(data, [])
 
-    data = data_with_units(data)
+    data = _with_workload_named(data_with_units(data))
     if version < 15:
         data, notes = _with_former_machines_and_defaults(data, version, manifest)
     else:
         data, notes = with_recorded_durations(with_former_defaults(data, version), manifest), []
     return Migrated(data, notes if _TODAYS_METHOD in notes else [*notes, *changed_choices(data)])
+
+
+def _with_workload_named(data: Data) -> Data:
+    """Name the default workload of commands with several keys, which format 16 could leave open."""
+    workload = workload_of(data)
+    names = {key.removeprefix("workload.") for key in (*data, *varied(data), *(workload or ()))}
+    if workload is None or "keys_per_command" not in names or names & {"preset", "keys", "conflict"}:
+        return data
+    return data if "workload" in varied(data) else {**data, "workload": {"preset": "conflict", **workload}}
 
 
 def _with_former_machines_and_defaults(data: Data, version: int, manifest: Mapping[str, Any]) -> Migrated:

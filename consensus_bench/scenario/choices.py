@@ -25,6 +25,7 @@ from consensus_bench.simulation.workload import Workload
 RATES: Final = (400.0, 100.0, 25.0, 6.0, 1.5, 0.4)
 """Few steps, so that a small change of the machines or values seldom changes the rate."""
 UTILIZATION: Final = 0.3
+_NO_LEVELS: Final[tuple[object, ...]] = ("auto", [], ())
 
 
 class Choices(NamedTuple):
@@ -84,6 +85,7 @@ def with_default_load(kind: type[Scenario], given: Mapping[str, Any], where: str
 
 def choices(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> Choices:
     """Choose the settings of ``scenario`` that are not ``given``."""
+    _require_shared_keys_chosen(scenario, given)
     usual: dict[str, Any] = {}
     if not scenario.states_load(given):
         rate = chosen_rate(scenario, outline)
@@ -93,6 +95,18 @@ def choices(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> C
     usual |= _sizes(replace(scenario, limits=()), given, outline)
     needed = _sizes(scenario, given, outline) if scenario.limits else {}
     return Choices(usual, {key: value for key, value in needed.items() if value != usual.get(key)})
+
+
+def _require_shared_keys_chosen(scenario: Scenario, given: Mapping[str, Any]) -> None:
+    """Refuse several keys under the default workload. Whether they are shared decides the winner, so it is not chosen
+    for the user."""
+    workload = given.get("workload", {})
+    is_chosen = isinstance(workload, str) or workload.keys() & {"preset", "keys", "conflict"}
+    if scenario.workload.key_count > 1 and not (is_chosen or given.get("conflict_levels", "auto") not in _NO_LEVELS):
+        raise ConfigError(
+            f"--keys-per-command {scenario.workload.key_count}: choose whether the keys are shared, which decides the "
+            "result: add --workload zipf to share all of them, or --conflict PERCENT to share only one hot key"
+        )
 
 
 def _sizes(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> dict[str, Any]:
@@ -120,7 +134,9 @@ def default_rate(cluster: Outline | Setup, workload: Workload, highest: float) -
 def plain_capacity(cluster: Outline | Setup, workload: Workload) -> float:
     """Return the ops/s of ``workload`` that the slowest machine sustains as a leader, within its TCP window."""
     machines = [cluster.profile.at(site) for site in cluster.sites]
-    capacities = [leader_capacity(machine, len(machines), workload.size, workload.key_count) for machine in machines]
+    capacities = [
+        leader_capacity(machine, len(machines), workload.size_per_key, workload.key_count) for machine in machines
+    ]
 
     rtt_s = 2 * max(map(max, cluster.geography.one_way_ns)) / NS_PER_S
     if workload.size and rtt_s:

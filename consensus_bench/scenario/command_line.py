@@ -127,7 +127,7 @@ def _workload_flag(field: str, value: Any) -> list[str]:
         percent = round(100 * value, 9)
         if percent / 100 == value:
             return ["--read-percent", as_text(percent)]
-    if field in ("clients", "rate", "conflict", "size", "zipf_constant", "keys_per_command"):
+    if field in ("clients", "rate", "conflict", "size", "zipf_constant", "keys_per_command", "written_keys"):
         return [Scenario.flag_of(field), as_text(value)]
     return ["--set", f"workload.{field}={as_text(value)}"]
 

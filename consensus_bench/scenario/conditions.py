@@ -40,7 +40,7 @@ def _has_closed_loop(setup: Setup) -> bool:
 
 def _draws_keys(setup: Setup) -> bool:
     workload = setup.workload
-    return workload.reads > 0 or not (workload.inserts or workload.keys == "latest")
+    return workload.reads > 0 or workload.has_read_keys or not (workload.inserts or workload.keys == "latest")
 
 
 def _has_fsyncs(setup: Setup) -> bool:
@@ -110,6 +110,7 @@ FORWARDING: Final = Condition(
 
 _CLOSED_LOOP: Final = Condition(_has_closed_loop, "closed-loop clients, and this load is an open loop")
 _DRAWN_KEYS: Final = Condition(_draws_keys, "reads and updates, and this workload only inserts")
+_WRITES: Final = Condition(lambda setup: setup.workload.reads < 1, "workloads with writes")
 _HOTSPOT: Final = (
     _keys("hotspot", presets="workload hotspot"),
     Condition(lambda setup: setup.workload.conflict > 0, "a hotspot with a conflict percentage above 0"),
@@ -118,7 +119,7 @@ _HOTSPOT: Final = (
 WORKLOAD_NEEDS: Final[Mapping[str, tuple[Condition, ...]]] = {
     "clients": (_CLOSED_LOOP,),
     "think_ms": (_CLOSED_LOOP,),
-    "keys": (Condition(lambda setup: setup.workload.reads > 0 or not setup.workload.inserts, _DRAWN_KEYS.subject),),
+    "keys": (Condition(lambda setup: _draws_keys(setup) or not setup.workload.inserts, _DRAWN_KEYS.subject),),
     "conflict": (_keys("conflict", "hotspot", presets="workloads conflict and hotspot"), _DRAWN_KEYS),
     "records": (
         Condition(lambda setup: setup.workload.keys != "conflict", "workloads other than conflict"),
@@ -133,8 +134,13 @@ WORKLOAD_NEEDS: Final[Mapping[str, tuple[Condition, ...]]] = {
         Condition(_notices_homes, "groups with --leaders home, and to conflicts on keys that the sites share"),
     ),
     "inserts": (
-        Condition(lambda setup: setup.workload.reads < 1, "workloads with writes"),
+        _WRITES,
         Condition(lambda setup: setup.workload.keys != "latest", "keys other than latest, whose writes always insert"),
+    ),
+    "written_keys": (_WRITES,),
+    "written_share": (
+        _WRITES,
+        Condition(lambda setup: setup.workload.write_chance < 1, "several keys per command, without written_keys"),
     ),
     "size": (
         Condition(lambda setup: setup.workload.reads < 1 or setup.workload.preloaded, "writes and preloaded records"),

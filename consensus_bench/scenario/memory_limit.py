@@ -54,7 +54,7 @@ def _run_sizes(scenario: Scenario, geography: Geography) -> dict[str, tuple[int,
     load = "rate" if workload.rate else "clients"
     runs = {f"{load} or duration": (clients, own_rate * scenario.duration)}
     if scenario.load_rates:
-        capacity = leader_capacity(profile, len(geography.replicas), workload.size, workload.key_count) or 0.0
+        capacity = leader_capacity(profile, len(geography.replicas), workload.size_per_key, workload.key_count) or 0.0
         rate = capacity if scenario.load_rates == "auto" else max(scenario.load_rates)
         runs["load_rates or load_duration"] = (0, rate * scenario.load_duration)
     if scenario.conflict_levels and workload.keys == "conflict":

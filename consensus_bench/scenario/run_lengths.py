@@ -165,7 +165,7 @@ def _round_s(scenario: Scenario, outline: Outline) -> float:
 
     workload = scenario.workload
     waits_ms: float = workload.think_ms + max(option_value(each, "batch_ms", 0.0) for each in options)
-    capacity = leader_capacity(profile, len(geography.replicas), workload.size, workload.key_count) or math.inf
+    capacity = leader_capacity(profile, len(geography.replicas), workload.size_per_key, workload.key_count) or math.inf
     queueing_s = workload.clients * len(geography.clients) / capacity
     return max(longest_round_s(geography, profile) + waits_ms / 1000, queueing_s)
 

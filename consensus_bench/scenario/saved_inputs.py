@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from hashlib import file_digest, sha256
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from consensus_bench.contract import ConfigError
 from consensus_bench.files.input_records import (
@@ -20,10 +20,13 @@ from consensus_bench.files.reading import is_held, opened
 from consensus_bench.inputs.latency.loading import load_topology, table_files, topology_names
 from consensus_bench.inputs.notices import note_reading, warn_once
 from consensus_bench.inputs.workloads.sources import is_complete, parse_workload, trace_of
-from consensus_bench.inputs.workloads.trace_layout import NONE, flag
+from consensus_bench.inputs.workloads.trace_layout import COMPOSITE, NONE, flag
 from consensus_bench.migrations.input_copies import checksum_in_place_of_copy, copy_of
 from consensus_bench.migrations.trace_readings import optional_columns, recorded_columns
 from consensus_bench.scenario.input_names import Input, inputs_in, is_frame_file, replaced
+
+_UNASKED: Final = {"command_column": NONE, "key_list": COMPOSITE}
+"""How a run has read what may be transactions, if it did not ask."""
 
 
 def with_saved_inputs(settings: Mapping[str, Any], folder: Path, *, as_simulated: bool = False) -> dict[str, Any]:
@@ -73,6 +76,7 @@ def _with_former_columns(workload: Any, folder: Path) -> Any:
     table = dict(workload) if isinstance(workload, Mapping) else {"preset": workload}
     trace = Input("workload", str(table.get("preset")), "workload")
     former = recorded_columns(folder, trace.given) if trace.exists else {}
+    former |= _UNASKED if former else {}
     former = {key: title for key, title in former.items() if not table.get(key)}
     if not former or has_changed(trace, trace, folder):
         return workload
@@ -98,7 +102,7 @@ def _is_read_as(workload: Mapping[str, Any], columns: Mapping[str, str]) -> bool
     found = optional_columns(trace.assumptions)
     if "site" in trace.loose and columns.get("site_column") == NONE:  # the replay decides, as it did then
         found["site_column"] = NONE
-    return columns.items() <= found.items()
+    return columns.items() <= (found | _UNASKED).items()
 
 
 def with_recorded_matrix(settings: dict[str, Any], manifest: Mapping[str, Any], folder: Path) -> dict[str, Any]:

@@ -37,11 +37,15 @@ def add_probes(world: World, probes: Probes | None) -> None:
     for site in world.sites:
         turn_ns = interval_ns * site.index // len(world.sites)
         client = len(world.population.clients)
-        stream = _requests(probes, world.workload.key_count, world.seed, client)
+        stream = _requests(probes, world.workload, world.seed, client)
         world.probe_from(site, stream, count(first_ns + turn_ns, interval_ns))
 
 
-def _requests(probes: Probes, keys: int, seed: int, client: int) -> Iterator[Operation]:
-    workload = Workload(rate=probes.rate, conflict=0.0, reads=probes.reads, size=probes.size, keys_per_command=keys)
-    for kind, key, value, size, more_keys in operations(workload, seed, client):
-        yield kind, FIRST_PROBE_KEY + key, value, size, tuple([FIRST_PROBE_KEY + each for each in more_keys])
+def _requests(probes: Probes, like: Workload, seed: int, client: int) -> Iterator[Operation]:
+    """Generate commands on keys of their own, which read and write as many as those of the workload ``like``."""
+    workload = Workload(
+        rate=probes.rate, conflict=0.0, reads=probes.reads, size=probes.size, keys_per_command=like.keys_per_command,
+        written_keys=like.written_keys, written_share=like.written_share,
+    )  # fmt: skip
+    for kind, key, value, size, more_keys, only_read in operations(workload, seed, client):
+        yield kind, FIRST_PROBE_KEY + key, value, size, tuple([FIRST_PROBE_KEY + each for each in more_keys]), only_read

@@ -32,12 +32,14 @@ class WorkloadTrace(msgspec.Struct, frozen=True):
     """A recorded workload.
 
     ``sites`` holds each client site's packed rows in time order. If any command has several keys, ``more_keys`` holds
-    each site's ``pack_keys``. ``digest`` is the SHA-256 of both.
+    each site's ``pack_keys``. If any write only reads some, ``only_read`` holds their number, in 16 bits for each row.
+    ``digest`` is the SHA-256 of all three.
     """
 
     sites: tuple[bytes, ...]
     digest: str
     more_keys: tuple[tuple[bytes, bytes], ...] = ()
+    only_read: tuple[bytes, ...] = ()
 
     def __repr__(self) -> str:
         return f"WorkloadTrace({self.rows} rows, {self.digest[:12]})"
@@ -67,13 +69,14 @@ class WorkloadTrace(msgspec.Struct, frozen=True):
         site = client // per_site if site is None else site
         rows = self.sites[site]
         starts, keys = (memoryview(each).cast("I") for each in (self.more_keys[site] if self.more_keys else (b"", b"")))
+        only_read = memoryview(self.only_read[site] if self.only_read else b"").cast("H")
         value = (client + 1) << 32
         for number in count(client % per_site, per_site):
             row = number % (len(rows) // ROW.size)
             _, key, size, kind = ROW.unpack_from(rows, row * ROW.size)
             more_keys = tuple(keys[starts[row] : starts[row + 1]]) if starts else ()
             if KINDS[kind] == "get":
-                yield "get", key, 0, 0, more_keys
+                yield "get", key, 0, 0, more_keys, 0
             else:
                 value += 1
-                yield KINDS[kind], key, value, size, more_keys
+                yield KINDS[kind], key, value, size, more_keys, only_read[row] if only_read else 0

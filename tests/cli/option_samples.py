@@ -90,6 +90,7 @@ SHARED: dict[str, list[Sample]] = {
     "--leaders": [None],
     "--locality": [None, "80"],
     "--keys-per-command": [None, "3"],
+    "--written-keys": [None, "1"],
     "--workload": [None, "ycsb-f"],
     "--clients": ["1", "2"],
     "--rate": [None, "20"],
@@ -334,7 +335,8 @@ MODES = {
         rejects=f"{SWEEPS} --no-sweeps --nemesis scenario --client-sites --leader --workload --clients --rate "
         "--conflict --read-percent --size --state-size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --most-runs --process --route --read-by --witnesses --learners "
-        "--preferred-leaders --zipf-constant --locality --keys-per-command --least-samples --retries --backoff",
+        "--preferred-leaders --zipf-constant --locality --keys-per-command --written-keys --least-samples "
+        " --retries --backoff",
     ),
     "elections": Mode(
         "elections",
@@ -462,6 +464,7 @@ MODES = {
             "--etcd": [None],
             "--locality": [None],
             "--keys-per-command": [None],
+            "--written-keys": [None],
             "--calibrate": [None],
             "--duration": ["3"],
             "--at": [None, "0.5"],

@@ -206,7 +206,7 @@ def test_live_clients_stay_at_a_replica_that_has_served_a_later_request(monkeypa
     now_ns = 0
     clients, sent = live_clients(monkeypatch, lambda member: True, lambda: now_ns)
     client = clients._clients[0]
-    client.stream = iter([("put", key, key, 8, ()) for key in (1, 2, 3, 4)])
+    client.stream = iter([("put", key, key, 8, (), 0) for key in (1, 2, 3, 4)])
 
     def respond(member, sequence):
         response = Response(client=0, sequence=sequence, result=0, committed_ns=0, executed_ns=0)

@@ -16,7 +16,7 @@ from consensus_bench.simulation.workload import HOT_KEY, PRESETS, Workload, oper
 
 
 def key_sets(stream, count):
-    return [(key, *more_keys) for _, key, _, _, more_keys in islice(stream, count)]
+    return [(key, *more_keys) for _, key, _, _, more_keys, _ in islice(stream, count)]
 
 
 def drawn(count, client=0, **settings):
@@ -24,11 +24,23 @@ def drawn(count, client=0, **settings):
 
 
 @pytest.mark.parametrize("name", PRESETS)
-def test_every_preset_draws_distinct_keys_with_a_value_each(name):
-    workload = replace(preset(name), keys_per_command=5, records=12)
-    for kind, key, _, size, more_keys in islice(operations(workload, 1, 1, 3), 200):
+@pytest.mark.parametrize("written", [5, 2])
+def test_every_preset_draws_distinct_keys_with_a_value_for_each_written_one(name, written):
+    workload = replace(preset(name), keys_per_command=5, written_keys=written, records=12)
+    for kind, key, _, size, more_keys, only_read in islice(operations(workload, 1, 1, 3), 200):
         assert len({key, *more_keys}) == 5
-        assert size == (0 if kind == "get" else 5 * workload.size)
+        assert (size, only_read) == ((0, 0) if kind == "get" else (written * workload.size, 5 - written))
+
+
+def test_the_written_key_is_any_of_those_drawn_and_not_the_most_popular():
+    commands = drawn(2000, keys="zipf", records=50, keys_per_command=4, written_keys=1)
+    assert fmean(keys[0] == min(keys) for keys in commands) == approx(1 / 4, abs=0.03)
+
+
+@pytest.mark.parametrize("settings", [{"written_keys": 0}, {"written_keys": 4}, {"written_share": 0.0}])
+def test_a_command_writes_from_one_to_all_of_its_keys(settings):
+    with pytest.raises(ConfigError, match="written_"):
+        Workload(keys_per_command=3, **settings).validate()
 
 
 @pytest.mark.parametrize("name", PRESETS)

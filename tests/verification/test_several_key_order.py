@@ -76,6 +76,26 @@ def test_two_commits_without_dependencies_pass_exactly_if_they_do_not_conflict(d
         verifier.committed(1, (1, 0), b, Commit((1, 0), b, (-1, -1), 0))
 
 
+@pytest.mark.parametrize("independent", [None, 10, 11, 64, 127, 128, 199])
+@pytest.mark.parametrize("is_late", [False, True])
+def test_one_missing_dependency_is_found_among_many_commands_in_flight(independent, is_late):
+    """Instance (1, 1) depends on row 0 up to (0, 10). All later ones depend on it, except ``independent``."""
+    verifier = Verifier(2, "graph")
+
+    def commit(row, number, deps):
+        write = command(1000 * row + number, "put", "x")
+        verifier.committed(0, (row, number), write, Commit((row, number), write, deps, 0))
+
+    late = [independent] if is_late and independent else []
+    for number in sorted({*range(200)} - {*late}):
+        commit(0, number, (number - 1, 0 if number == independent else 1))
+    commit(1, 0, (10, -1))
+    for number in late:
+        commit(0, number, (number - 1, 0))
+    with pytest.raises(PropertyViolated, match="agreement") if independent not in (None, 10) else nullcontext():
+        commit(1, 1, (10, 0))
+
+
 def test_snapshots_and_restarts_keep_the_count_of_every_key():
     a, b = command(0, "put", "xy"), command(1, "put", "zy")
     verifier, snapshot = Verifier(3, "graph"), Snapshot(1, ())

@@ -11,6 +11,7 @@ from consensus_bench.checking.soak.liveness_scenarios import ALL_KINDS, draw_kin
 from consensus_bench.checking.soak.read_kinds import read_kinds
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.scenarios import Fixed, draw
+from consensus_bench.checking.soak.several_keys import keys_allowed, knows_all_keys, most_keys
 from consensus_bench.contract import Replica
 from consensus_bench.contract.registry import find_protocol
 
@@ -45,10 +46,31 @@ def not_checked(spec: str, fixed: Fixed, verdicts: Sequence[Verdict]) -> dict[st
         "reads that no scenario served": [kind for kind in read_kinds(protocol) if kind not in served],
         "liveness scenarios that no seed ran": [],  # before those that more seeds would not run either
     }
-    for reason, name in (*_scenarios(spec, fixed, verdicts), *_invariants(protocol, verdicts)):
+    for reason, name in (
+        *_several_keys(spec, fixed, verdicts),
+        *_scenarios(spec, fixed, verdicts),
+        *_invariants(protocol, verdicts),
+    ):
         gaps.setdefault(reason, []).append(name)
     gaps["options that are not drawn"] = options
     return {reason: names for reason, names in gaps.items() if names}
+
+
+def _several_keys(spec: str, fixed: Fixed, verdicts: Sequence[Verdict]) -> Iterator[tuple[str, str]]:
+    """Yield the reason, if no scenario had commands with several keys."""
+    protocol = find_protocol(spec)
+    seeds = (each.seed for each in verdicts if most_keys(protocol, each.seed, fixed.keys_per_command) > 1)
+    if any(draw(spec, seed, fixed).workload.key_count > 1 for seed in seeds):
+        return
+    if fixed.keys_per_command == 1 or keys_allowed(2, fixed.options) == 1:
+        reason = "the flags rule out"
+    elif protocol.host_spec:
+        reason = "a host cannot take"
+    elif not knows_all_keys(protocol):
+        reason = "need --keys-per-command or knows_all_keys = True"
+    else:
+        reason = "no scenario drew"
+    yield f"commands that {reason}", "several keys"
 
 
 def _scenarios(spec: str, fixed: Fixed, verdicts: Sequence[Verdict]) -> Iterator[tuple[str, str]]:

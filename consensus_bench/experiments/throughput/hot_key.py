@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from consensus_bench.contract import Command
 from consensus_bench.folder.contention import drawn_operations
 from consensus_bench.folder.throughput import BUSY
 from consensus_bench.measure.probes import Probe
@@ -132,8 +133,10 @@ def _hottest_key(setup: Setup, seed: int) -> tuple[float, Workload]:
 
     open_loop = replace(workload, rate=1.0)
     drawn = drawn_operations(open_loop, seed, len(setup.client_sites), setup.geography.loads, setup.replay)
-    sample = [(kind, (key, *more_keys), size) for _, (kind, key, _, size, more_keys) in drawn]
-    [(hottest, count)] = Counter(key for _, keys, _ in sample for key in keys).most_common(1)
-    write_sizes = [size for kind, keys, size in sample if hottest in keys and kind != "get"]
+    sample = [Command(site, 0, *operation) for site, operation in drawn]
+    uses = Counter(key for command in sample for key in command.written_keys or command.keys)
+    [(hottest, _)] = uses.most_common(1)  # not a key that writes only read, such as a price list
+    count = sum(hottest in command.keys for command in sample)
+    write_sizes = [command.size for command in sample if hottest in command.written_keys]
     reads = 1 - len(write_sizes) / count
     return count / len(sample), Workload(conflict=100.0, reads=reads, size=min(write_sizes, default=0))

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 _COLUMNS: Final = tuple(name for name, _ in ROW_FIELDS)
 _MORE_KEYS: Final = "more_keys"
+_ONLY_READ: Final = "only_read"
 
 
 class _Summary(msgspec.Struct):
@@ -31,6 +32,7 @@ class _Summary(msgspec.Struct):
     """The arrival time of the first request that was not replayed."""
     last_ns: int
     key_count: int = 1
+    written_count: int | None = None
 
 
 def write_trace(trace: TraceFile, replayed: NDArray[Any], file: Path) -> dict[str, Any]:
@@ -44,6 +46,8 @@ def write_trace(trace: TraceFile, replayed: NDArray[Any], file: Path) -> dict[st
     columns = {name: pa.array(trace.rows[name].copy(), mask=~replayed) for name in _COLUMNS}
     if trace.more_keys is not None:
         columns[_MORE_KEYS] = pa.array(trace.more_keys, pa.list_(pa.uint32()), mask=~replayed)
+    if trace.only_read is not None:
+        columns[_ONLY_READ] = pa.array(trace.only_read, mask=~replayed)
     pq.write_table(pa.table({**columns, "site": trace.site_of_row}), file, compression="zstd")
 
     times = trace.rows["time_ns"]
@@ -57,6 +61,7 @@ def write_trace(trace: TraceFile, replayed: NDArray[Any], file: Path) -> dict[st
         next_ns=int(times[~replayed].min(initial=times[-1])),
         last_ns=int(times[-1]),
         key_count=trace.key_count,
+        written_count=trace.written_count,
     )
     return msgspec.structs.asdict(summary)
 
@@ -77,6 +82,7 @@ def recorded_trace(name: str, values: Mapping[str, Any]) -> TraceFile:
         more_keys = None
         if summary.key_count > 1:
             more_keys = np.fromiter((tuple(keys or ()) for keys in table[_MORE_KEYS].to_pylist()), object, len(table))
+        only_read = table[_ONLY_READ].fill_null(0).to_numpy() if summary.written_count else None
     except (OSError, ValueError, LookupError, pa.ArrowException, msgspec.ValidationError) as error:
         raise ConfigError(f"{place_of(name)}: the requests of {given_name(name)} cannot be read: {error}") from None
 
@@ -92,6 +98,8 @@ def recorded_trace(name: str, values: Mapping[str, Any]) -> TraceFile:
         missing=table["key"].is_null().to_numpy(),
         more_keys=more_keys,
         key_count=summary.key_count,
+        only_read=only_read,
+        written_count=summary.written_count,
     )
 
 

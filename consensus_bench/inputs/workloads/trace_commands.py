@@ -1,15 +1,12 @@
 """Joins the rows of a trace that belong to one command, such as the statements of a transaction (docs/workloads.md)."""
 
-import re
 from array import array
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from consensus_bench.contract import ConfigError
-from consensus_bench.files.input_records import Quoting
 from consensus_bench.inputs.tabular.numbers import rounding_error
-from consensus_bench.inputs.workloads.trace_columns import Column
 from consensus_bench.inputs.workloads.trace_layout import NONE, flag
 from consensus_bench.simulation.operations import KIND_CODES
 from consensus_bench.simulation.workload import MAX_KEYS_PER_COMMAND, MAX_SIZE
@@ -18,22 +15,16 @@ from consensus_bench.simulation.workload_trace import NO_SIZE
 if TYPE_CHECKING:
     from numpy.typing import NDArray
 
-_NO_ID: Final = frozenset(("", "-", "null", "none", "nan", "na", "n/a", "#n/a", "\\n"))
+NO_ID: Final = frozenset(("", "-", "null", "none", "nan", "na", "n/a", "#n/a", "\\n"))
 """How tools write a missing value, in lower case."""
-_TRANSACTION: Final = re.compile(r"(?:.* )?(?:txn?|trx|xact|transaction)(?: ?(?:id|uid|uuid|no|number))?")
 
 
-def unjoined_rows(unused: Sequence[Column]) -> Iterator[str]:
-    """Warn of an unused column that seems to number transactions of several rows."""
-    for column in unused:
-        ids = [cell for cell in column.values if cell.casefold() not in _NO_ID]
-        if _TRANSACTION.fullmatch(" ".join(column.words)) and len(set(ids)) < len(ids):
-            fact = "each row is replayed as a command of its own, which hides conflicts"
-            yield Quoting(
-                f"{fact}; to join the rows of a transaction, add {flag('command_column', column.label)}, or to "
-                f"confirm this, {flag('command_column', NONE)}",
-                fact,
-            )
+class Joined(NamedTuple):
+    """For each row, its command: the kind, size and first key, the further keys, and how many it only reads."""
+
+    rows: NDArray[Any]
+    more_keys: NDArray[Any]
+    only_read: NDArray[Any]
 
 
 class Commands:
@@ -49,7 +40,7 @@ class Commands:
     def add(self, cells: tuple[str, ...], site: str, count: int) -> None:
         """Add a row with these ``cells`` in the command's columns. Raises ``ValueError`` if it cannot join them."""
         row = len(self._of_row)
-        if any(cell.casefold() in _NO_ID for cell in cells):
+        if any(cell.casefold() in NO_ID for cell in cells):
             self._unnamed += 1
             self._of_row.append(row)
             return
@@ -65,6 +56,14 @@ class Commands:
             )
         self._of_row.append(first)
 
+    def add_alone(self) -> None:
+        """Add a row that starts a command of its own."""
+        self._of_row.append(len(self._of_row))
+
+    def add_to_previous(self) -> None:
+        """Add a row that stands for a further key of the previous one."""
+        self._of_row.append(self._of_row[-1])
+
     def earliest(self, order: NDArray[Any]) -> NDArray[Any]:
         """Keep only the first row of each command among the row numbers ``order``."""
         import numpy as np
@@ -73,21 +72,22 @@ class Commands:
         kept: NDArray[Any] = order[np.sort(positions)]
         return kept
 
-    def joined(
-        self, rows: NDArray[Any], key_names: Sequence[str], mean_size: int | None
-    ) -> tuple[NDArray[Any], NDArray[Any]]:
-        """Give each of ``rows`` the kind, size and most popular key of its command. Also return its further keys."""
+    def joined(self, rows: NDArray[Any], key_names: Sequence[str], mean_size: int | None) -> Joined:
+        """Give each of ``rows`` its command, whose written keys come first, and of them the most popular one."""
         import numpy as np
 
         firsts, command = np.unique(np.array(self._of_row), return_inverse=True)
-        kinds = self._kinds(rows["kind"], command)
+        pairs = command.astype(np.int64) * len(key_names) + rows["key"]
+        is_get = rows["kind"] == KIND_CODES["get"]
+        is_written = np.isin(pairs, pairs[~is_get])
+        kinds = _kinds(command, is_written, is_written & (rows["kind"] != KIND_CODES["put"]))
 
         sizes = rows["size"].astype(np.int64)
         if mean_size is not None:
             sizes[sizes == NO_SIZE] = mean_size
-        sizes[rows["kind"] == KIND_CODES["get"]] = 0
+        sizes[is_get] = 0
 
-        kept = _distinct_by_popularity(command, rows["key"], sizes, key_names)
+        kept = _distinct_in_order(command, rows["key"], sizes, is_written, key_names)
         starts = np.searchsorted(command[kept], np.arange(len(firsts) + 1))
         self._check(firsts, np.diff(starts), MAX_KEYS_PER_COMMAND, "keys")
         totals = np.add.reduceat(sizes[kept], starts[:-1])
@@ -98,7 +98,8 @@ class Commands:
 
         keys = rows["key"][kept].tolist()
         more_keys = np.fromiter((tuple(keys[a + 1 : b]) for a, b in pairwise(starts.tolist())), object, len(firsts))
-        self._note_keys(np.diff(starts))
+        only_read = np.where(kinds == KIND_CODES["get"], 0, np.add.reduceat(~is_written[kept], starts[:-1], dtype=int))
+        self._note_keys(np.diff(starts), only_read)
 
         joined = rows.copy()
         joined["kind"] = kinds[command]
@@ -106,17 +107,7 @@ class Commands:
         first_rows: NDArray[Any] = kept[starts[:-1]]  # mypy needs minutes for this inside another index
         first_keys: NDArray[Any] = rows["key"][first_rows]
         joined["key"] = first_keys[command]
-        return joined, more_keys[command]
-
-    def _kinds(self, kinds: NDArray[Any], command: NDArray[Any]) -> NDArray[Any]:
-        """Return the kind of each command. One that both reads and writes is a swap."""
-        import numpy as np
-
-        reads, puts, swaps = (np.bincount(command, kinds == KIND_CODES[kind]) > 0 for kind in ("get", "put", "swap"))
-        is_mixed = reads & (puts | swaps)
-        if is_mixed.any():
-            self.notes.append(f"commands that both read and write ({is_mixed.sum():,}) count as writing all their keys")
-        return np.select([swaps | is_mixed, puts], [KIND_CODES["swap"], KIND_CODES["put"]], KIND_CODES["get"])
+        return Joined(joined, more_keys[command], only_read[command].astype(np.uint16))
 
     def _check(self, firsts: NDArray[Any], amounts: NDArray[Any], limit: int, unit: str) -> None:
         if amounts.max() > limit:
@@ -125,16 +116,27 @@ class Commands:
                 f"the limit is {limit:,}; check that workload.command_column identifies one command"
             )
 
-    def _note_keys(self, counts: NDArray[Any]) -> None:
+    def _note_keys(self, counts: NDArray[Any], only_read: NDArray[Any]) -> None:
         self.notes.insert(0, f"keys per command: {counts.mean():.3g} on average and at most {counts.max():,}")
+        if only_read.any():
+            mixed = only_read[only_read > 0]
+            self.notes.append(f"keys that a write only reads: {mixed.mean():.3g} on average in {len(mixed):,} commands")
         if self._unnamed:
             self.notes.append(f"rows that name no command ({self._unnamed:,}) are commands of their own")
 
 
-def _distinct_by_popularity(
-    command: NDArray[Any], key: NDArray[Any], sizes: NDArray[Any], key_names: Sequence[str]
+def _kinds(command: NDArray[Any], is_written: NDArray[Any], is_swapped: NDArray[Any]) -> NDArray[Any]:
+    """Return the kind of each command. One that reads a key which it also writes is a swap."""
+    import numpy as np
+
+    swaps, puts = (np.bincount(command, rows) > 0 for rows in (is_swapped, is_written))
+    return np.select([swaps, puts], [KIND_CODES["swap"], KIND_CODES["put"]], KIND_CODES["get"])
+
+
+def _distinct_in_order(
+    command: NDArray[Any], key: NDArray[Any], sizes: NDArray[Any], is_written: NDArray[Any], key_names: Sequence[str]
 ) -> NDArray[Any]:
-    """Select the largest row for each key of each command. Order them by command, and then by the key's popularity.
+    """Select the largest row for each key of each command. Order them by command, written keys first, by popularity.
 
     Ties go by the key's name, so that the order of the file's rows does not matter.
     """
@@ -147,5 +149,5 @@ def _distinct_by_popularity(
 
     uses = np.bincount(key[kept])
     by_name = np.argsort(sorted(range(len(key_names)), key=key_names.__getitem__))
-    ordered: NDArray[Any] = kept[np.lexsort((by_name[key[kept]], -uses[key[kept]], command[kept]))]
+    ordered: NDArray[Any] = kept[np.lexsort((by_name[key[kept]], -uses[key[kept]], ~is_written[kept], command[kept]))]
     return ordered

@@ -210,13 +210,13 @@ def _replay(
     rows = _with_sizes(trace, workload)
     by_site = _row_numbers(trace, workload, sites, targets, loads)
     in_mix = in_main = [numbers[:MIX_ROWS] for numbers in by_site]
-    main = mix = _packed(rows, trace.more_keys, in_mix)
+    main = mix = _packed(rows, trace, in_mix)
     if workload.keys == "trace":
         times = np.rint(rows["time_ns"] * (replay_seconds(workload) / trace.seconds))
         in_main = [numbers[times[numbers] < round(seconds * 1e9)] for numbers in by_site]
         for numbers in in_main:
             rows["time_ns"][numbers] = times[numbers]
-        main = _packed(rows, trace.more_keys, in_main)
+        main = _packed(rows, trace, in_main)
         workload = replace(workload, rate=main.rows / seconds)
 
     replayed = np.zeros(len(rows), bool)
@@ -231,12 +231,12 @@ def _replay(
 
 
 def _with_sizes(trace: TraceFile, workload: Workload) -> NDArray[Any]:
-    """Return a copy of the rows, in which those without a size have a value of the workload's size for each key."""
+    """Return a copy of the rows, in which those without a size have a value of the workload's size per written key."""
     import numpy as np
 
     rows = trace.rows.copy()
     unknown = rows["size"] == NO_SIZE
-    keys = 1 if trace.more_keys is None else 1 + np.fromiter(map(len, trace.more_keys[unknown]), np.int64)
+    keys = trace.written_counts()[unknown]
     largest = int(np.max(keys, initial=1))
     if workload.size * largest > MAX_SIZE:
         raise ConfigError(f"{largest} values of {workload.size:,} bytes exceed a command's {MAX_SIZE:,} bytes")
@@ -278,9 +278,10 @@ def _turns(loads: Sequence[float], rows: int) -> NDArray[Any]:
     return sites[np.concatenate(due).argsort(kind="stable")[:rows]]
 
 
-def _packed(rows: NDArray[Any], more_keys: NDArray[Any] | None, by_site: Sequence[NDArray[Any]]) -> WorkloadTrace:
-    """Pack the ``rows`` whose numbers each site has."""
+def _packed(rows: NDArray[Any], trace: TraceFile, by_site: Sequence[NDArray[Any]]) -> WorkloadTrace:
+    """Pack the ``rows`` whose numbers each site has, with their further keys in ``trace``."""
     sites = tuple(rows[numbers].tobytes() for numbers in by_site)
-    keys = () if more_keys is None else tuple(pack_keys(more_keys[numbers]) for numbers in by_site)
-    digest = sha256(b"".join(sha256(part).digest() for part in chain(sites, *keys)))
-    return WorkloadTrace(sites, digest.hexdigest(), keys)
+    keys = () if trace.more_keys is None else tuple(pack_keys(trace.more_keys[numbers]) for numbers in by_site)
+    only_read = () if trace.only_read is None else tuple(trace.only_read[numbers].tobytes() for numbers in by_site)
+    digest = sha256(b"".join(sha256(part).digest() for part in chain(sites, *keys, only_read)))
+    return WorkloadTrace(sites, digest.hexdigest(), keys, only_read)

@@ -67,6 +67,10 @@ class Parts(NamedTuple):
     other_ms: float
 
 
+type MoreKeys = tuple[Sequence[int], int]
+"""The ``more_keys`` and ``only_read`` of a command."""
+
+
 def samples_of(
     operations: Operations,
     window: Window,
@@ -74,11 +78,11 @@ def samples_of(
     *,
     is_open_loop: bool,
     logs_reads: bool,
-    more_keys: Sequence[Sequence[int]] = (),
+    more_keys: Sequence[MoreKeys] = (),
 ) -> Samples:
     """Return the samples of a run in which every operation was answered, and some arrived within the ``window``.
 
-    An operation has a conflict if another client sent a concurrent one to any of its keys, and either is a write. A
+    An operation has a conflict if another client sent a concurrent one to any of its keys, and either writes it. A
     read that bypasses the log delays no write. ``floor_ms`` is the least time in which every site can reach a quorum.
     If operations have several keys, ``more_keys`` has the further ones of each.
     """
@@ -89,10 +93,8 @@ def samples_of(
     reach_us = round(_REACH * max(floor_ms, float(np.median(ms[is_measured]))) * NS_PER_MS / _NS_PER_US)
 
     # An access is one key of one operation.
-    further = np.arange(len(more_keys)).repeat([*map(len, more_keys)])
-    operation_of = np.concatenate([np.arange(len(operations)), further])
-    keys = _numbered(np.concatenate([operations.key, np.fromiter(chain.from_iterable(more_keys), np.int64)]))
-    is_write = operations.is_write[operation_of]
+    operation_of, keys, is_write = _accesses(operations, more_keys)
+    is_logged = operations.is_write[operation_of] | logs_reads
     clients = operations.client[operation_of]
     due_us = operations.due_ns[operation_of] // _NS_PER_US
 
@@ -100,7 +102,7 @@ def samples_of(
         # On this line, the groups lie so far apart that none reaches into the next.
         places = _numbered(groups) * (int(due_us.max()) + reach_us + 1) + due_us
         writes = _count_near(places, places[is_write], reach_us)
-        return np.where(is_write, _count_near(places, places, reach_us), writes) if logs_reads else writes
+        return np.where(is_write, _count_near(places, places[is_logged], reach_us), writes)
 
     # In an open loop, one client stands for a whole site, so only the operation itself is discounted.
     own = is_write if is_open_loop else concurrent(keys * (int(clients.max()) + 1) + clients)
@@ -109,6 +111,20 @@ def samples_of(
     commit_ms = operations.commit_latency_ns / NS_PER_MS
     samples = Samples(operations.site, operations.is_write, has_conflict, operations.is_slow, ms, commit_ms)
     return samples.where(is_measured)
+
+
+def _accesses(operations: Operations, more_keys: Sequence[MoreKeys]) -> tuple[Integers, Integers, Mask]:
+    """Return the operation and the numbered key of each access, and whether it is a write."""
+    import numpy as np
+
+    further = np.arange(len(more_keys)).repeat([len(keys) for keys, _ in more_keys])
+    operation_of = np.concatenate([np.arange(len(operations)), further])
+    further_keys = np.fromiter(chain.from_iterable(keys for keys, _ in more_keys), np.int64)
+    is_write = operations.is_write[operation_of]
+    is_write[len(operations) :] &= np.fromiter(
+        (index < len(keys) - only_read for keys, only_read in more_keys for index in range(len(keys))), bool
+    )
+    return operation_of, _numbered(np.concatenate([operations.key, further_keys])), is_write
 
 
 def _numbered(values: Integers) -> Integers:

@@ -78,6 +78,8 @@ KEPT = {
     "workload.inserts": workload(inserts=True),
     "workload.locality": workload(locality=50),
     "workload.keys_per_command": workload(keys_per_command=2),
+    "workload.written_keys": workload(keys_per_command=2, written_keys=1),
+    "workload.written_share": workload(keys_per_command=2, written_share=0.5),
 }
 """Changes that every run keeps, unless it declares them as method."""
 REPORTED = {

@@ -43,6 +43,7 @@ BASE = {
 }
 ONLY_THE_COMMAND = {"compare": {"no_sweeps": True}, "throughput": {"load_rates": []}}
 READS = {"read_percent": 50}
+THREE_KEYS = {"workload": "zipf", "keys_per_command": 3}
 GROUPS = {"protocols": ["raft+groups", "epaxos"], "groups": 3}
 FOUR = {"sites": "Virginia,Dublin,Tokyo,Oregon", "protocols": ["raft", "multi-paxos"]}
 HOT = {"workload": "hotspot"}
@@ -61,7 +62,9 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "processes": ("none", "consensus_bench.examples:replication_lag"), "clients": (2, 20), "rate": (0, 60),
     "conflict": (2, 100), "zipf_constant": (0.5, 1.3, {"workload": "zipf"}), "locality": (0, 90, {"workload": "zipf"}),
     "groups": (1, 3, GROUPS), "leaders": ("spread", "one-site", GROUPS), "read_percent": (0, 90, {"runs": 2}),
-    "size": (16, 65536), "keys_per_command": (1, 3, {"workload": "zipf"}), "workload.keys_per_command": (1, 3),
+    "size": (16, 65536), "keys_per_command": (1, 3, {"workload": "zipf"}),
+    "workload.keys_per_command": (1, 3, {"conflict": 5}), "written_keys": (1, 3, THREE_KEYS),
+    "workload.written_keys": (1, 3, THREE_KEYS), "workload.written_share": (0.5, 1, THREE_KEYS),
     "retries": (0, 3, {"client_timeout": 200}), "backoff": (0, 300, {"client_timeout": 100}),
     "throughput:retries": (0, 3), "throughput:backoff": (0, 300),
     "read_by": ("log", "local", READS), "election_timeout": ("1000,2000", "500,600"), "heartbeat": (100, 30),
@@ -91,7 +94,7 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "compare:fault.delay_ms": (0, 40, {"faults": "slow-link:leader@0"}),
 }
 # fmt: on
-OF_TRACES = ("_column", "_unit", "_map", "time_", "max_", "key_pattern", "row_filter", "delimiter")
+OF_TRACES = ("_column", "_unit", "_map", "time_", "max_", "key_pattern", "key_list", "row_filter", "delimiter")
 ON_PURPOSE = "all combinations get the same {}".format
 OTHER_RUNS = dict.fromkeys(["compare:read_by", "compare:raft.reads"], ON_PURPOSE("think time"))
 OTHER_RUNS |= dict.fromkeys(["failover:leader", "failover:warmup", "failover:background"], ON_PURPOSE("fault time"))

@@ -35,7 +35,7 @@ COMMANDS = [
     (0, "put", (HOT, COLD), 30),
     (2, "get", (HOT, WARM), 0),
     (7, "put", (HOT,), 30),
-    (9, "swap", (HOT, WARM, OTHER), 40),
+    (9, "put", (HOT, OTHER, WARM), 40),
     (11, "get", (COLD,), 0),
 ]
 
@@ -65,19 +65,19 @@ def prepared(*lines, workload=(), **scenario):
 def test_rows_with_one_id_are_one_command_in_any_order(rows):
     trace = parse(HEADER, *rows)
     assert commands(trace) == COMMANDS
-    assert (trace.key_count, trace.mean_size) == (2, 24)
+    assert (trace.key_count, trace.mean_size, trace.only_read.tolist()) == (2, 24, [0, 0, 0, 1, 0])
 
 
 def test_the_replay_sends_each_command_once_and_then_repeats():
     replay = prepared(HEADER, *ROWS).replay
-    sent = [(kind, (key, *more), size) for kind, key, _, size, more in islice(replay.main.operations(0, 1), 10)]
+    sent = [(kind, (key, *more), size) for kind, key, _, size, more, _ in islice(replay.main.operations(0, 1), 10)]
     assert sent == 2 * [command[1:] for command in COMMANDS]
 
 
 def test_without_sizes_each_key_has_a_value_of_the_given_size():
     lines = ["txn_id,time_ms,op,key", "1,0,put,a", "1,0,put,b", "1,0,put,c", "2,4,put,a", "3,9,del,a", "3,9,del,b"]
     replay = prepared(*lines, size=100).replay
-    assert [size for _, _, _, size, _ in islice(replay.main.operations(0, 1), 3)] == [300, 100, 0]
+    assert [size for _, _, _, size, *_ in islice(replay.main.operations(0, 1), 3)] == [300, 100, 0]
 
 
 def test_further_keys_are_part_of_a_runs_identity():
@@ -121,14 +121,23 @@ def test_a_trace_with_several_keys_is_refused_with_groups():
         prepared(HEADER, *ROWS, protocols="raft+groups")
 
 
-@pytest.mark.parametrize(("column", "warnings"), [("", 1), ("none", 0), ("txn_id", 0)])
-def test_transactions_that_are_not_joined_get_a_warning(column, warnings):
-    found = parse(HEADER, *ROWS, command_column=column).warnings
-    assert sum("command_column=txn_id" in warning for warning in found) == warnings
+def test_a_key_that_is_read_and_written_makes_a_swap_and_only_written_keys_have_values():
+    lines = ["txn_id,time_ms,op,key", "1,0,get,a", "1,0,get,b", "1,1,put,b", "2,4,get,a", "2,4,put,c", "2,4,put,d"]
+    sent = islice(prepared(*lines, size=100).replay.main.operations(0, 1), 2)
+    assert [(kind, (key, *more), size, only_read) for kind, key, _, size, more, only_read in sent] == [
+        ("swap", (0, 1), 100, 1),
+        ("put", (2, 3, 1), 200, 1),
+    ]
+
+
+def test_the_kinds_of_keys_are_part_of_a_runs_identity():
+    first = ["txn_id,time_ms,op,key,size", "1,0,put,a,0", "2,4,put,a,0"]
+    assert len({prepared(*first, f"2,4,{kind},b,0").replay.main.digest for kind in ("get", "put")}) == 2
 
 
 def test_a_folder_stores_only_numbered_keys_of_replayed_commands():
     values = write_trace(parse(HEADER, *ROWS), np.array([True, True, True, False, False]), Path("r.parquet"))
     stored = pq.read_table("r.parquet").to_pydict()
     assert stored["more_keys"] == [[COLD], [WARM], [], None, None]
+    assert stored["only_read"] == [0, 0, 0, None, None]
     assert not any(name in repr((stored, values)) for name in ("t1", "t3", "hot", "cold"))

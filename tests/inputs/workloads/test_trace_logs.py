@@ -70,7 +70,7 @@ def test_a_request_with_several_rows_is_replayed_once(log):
     ],
 )
 def test_distinct_requests_are_all_replayed(log):
-    assert len(parse(log).rows) == 60
+    assert len(parse(log, command_column="none").rows) == 60
 
 
 def test_a_filter_on_the_deciding_column_keeps_all_rows():
