@@ -43,6 +43,14 @@ def test_one_request_shows_a_silence_that_lasts_a_deadline(end_ms, downtime_ms):
     assert outages(operations([3000], [end_ms]), served(end_ms))[1] == downtime_ms
 
 
+@pytest.mark.parametrize(("slow_one_in", "downtime_ms"), [(4, 0), (100, 300)])
+def test_a_few_requests_in_a_row_on_a_common_slow_path_are_no_outage(slow_one_in, downtime_ms):
+    due = np.arange(3000, 11_000, 50)
+    answered = due + np.where(np.arange(len(due)) % slow_one_in == 0, 300, 20)
+    answered[(due >= 6000) & (due < 6300)] = 6300
+    assert outages(operations(due, answered))[1] == downtime_ms
+
+
 def test_a_slower_site_is_not_down():
     assert outages(served(3000, latency_ms=900)) == ([], 0)
 
