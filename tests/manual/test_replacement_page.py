@@ -1,12 +1,14 @@
 """The page on replacing a replica refuses claims that its stored trials contradict."""
 
 import math
+import re
 import shutil
 
 import pandas as pd
 import pytest
 
-from tools.results import worked_replacement, worked_text
+from tools.results import storms, worked_replacement, worked_text
+from tools.results.pages import ROOT
 from tools.results.worked_commands import FOLDER
 
 
@@ -35,3 +37,9 @@ def test_a_contradicted_claim_is_refused(table, rows, column, value, claim, tmp_
     values.to_csv(file, index=False)
     with pytest.raises(ValueError, match=claim):
         worked_replacement.texts()
+
+
+def test_the_command_for_a_storm_has_the_machines_of_its_table():
+    page = (ROOT / "docs/replacing-a-replica.md").read_text(encoding="utf-8")
+    given = re.findall(r"--set profile\.(\w+)=(\d+)", page.partition("## Retry storms")[2])
+    assert {key: int(value) for key, value in given} == storms.PROFILE

@@ -14,6 +14,7 @@ from edited_folders import without_checksums
 from consensus_bench import ConfigError, load, view
 from consensus_bench.checking.soak.run import run_scenario
 from consensus_bench.experiments.failover.run import run_failover
+from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 from consensus_bench.scenario.failover import prepare_failover
 from consensus_bench.scenario.scenario_file import load_scenario, scenario_toml
@@ -105,10 +106,10 @@ def test_a_folder_of_another_release_that_differs_is_repeated_with_a_notice(tmp_
     ("fault", "shown"),
     [
         ("crash:follower", ["raft", "epaxos"]),
-        ("hand-over:leader", ["raft"]),
+        ("hand-over:leader", []),  # among near sites, it is too quick for an outage
         ("partition:leader|*@1+2", ["raft", "epaxos"]),
         ("crash:all@1+1", ["raft", "epaxos"]),
-        ("slow-link:all,factor=3", ["raft", "epaxos"]),
+        ("slow-link:all,factor=3", []),
         ("crash:majority", []),
     ],
 )
@@ -116,6 +117,25 @@ def test_each_kind_of_fault_has_a_scene_or_a_notice(fault, shown, tmp_path) -> N
     scenes = view(failover(tmp_path, [fault], protocols=["raft", "epaxos"], seeds=1, duration=6.0)).scenes
     assert [scene.key for scene in scenes] == [*(f"fault-{name}" for name in shown), "median", "tail"]
     assert bool(scenes[0].notice) == (len(shown) < 2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "settings", "column", "lost_replica"),
+    [
+        ("hand-over:leader", {"workload": {"rate": 100}, "sites": ["Virginia", "Dublin", "Tokyo"]}, "downtime_ms", 0),
+        ("crash:us-west-2@1+1", {"workload": {"rate": 30}}, "downtime_ms", 1),
+        ("crash-leader", {"workload": {"rate": 30, "reads": 0.9}, "read_by": "local"}, "reported_downtime_ms", 0),
+    ],
+    ids=["a short outage", "only at the fault's site", "only of writes"],
+)
+def test_a_scene_shows_the_stored_outage(fault, settings, column, lost_replica, tmp_path) -> None:
+    run = failover(tmp_path, [fault], seeds=1, **settings)
+    rows = pd.read_csv(run / "failover.csv").query("site != 'ALL' and lost_replica == @lost_replica")
+    [panel] = failover_scene(StoredTrials(run, None), "raft", None).panels
+    start_ms, end_ms = (float(each.replace(",", "")) for each in re.findall(r"-?[\d,]+\.\d", panel.summary)[:2])
+    assert end_ms - start_ms == pytest.approx(rows[column].max(), abs=0.11)
+    assert panel.result == f"Downtime {rows[column].max():,.0f} ms"
 
 
 def scenario(folder: Path, protocol: str, **more: object) -> Path:

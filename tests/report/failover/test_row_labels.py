@@ -4,12 +4,14 @@ from math import isnan, nan
 
 import pandas as pd
 import pytest
-from fault_rows import details, scores_of
+from fault_rows import details, scores_of, trials_of
 
 import consensus_bench
 from consensus_bench.report.common.outcomes.impact import LOST_CLIENTS, NEAREST, beside_worst_site
 from consensus_bench.report.failover.results import FailoverResults
 from consensus_bench.report.failover.summary import detail_topics, fault_topic
+from consensus_bench.report.topics.downtime import further_rows
+from consensus_bench.report.topics.fault_latency import latency_rows
 from consensus_bench.reruns.crashes import failover_scene
 from consensus_bench.reruns.stored_run import StoredTrials
 
@@ -20,10 +22,13 @@ BROKEN_LINK = f"partition:{VIRGINIA}|{OREGON}@2"
 GROUPS = {
     "crash:leader@2": {"": [OHIO, OREGON], "fault_site_": [VIRGINIA], "mean_": [*SHARES], "average_": [*SHARES]},
     f"crash-site:{VIRGINIA}@2": {"": [OHIO, OREGON], "average_": [OHIO, OREGON]},
-    BROKEN_LINK: {"": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES], "average_": [*SHARES]},
+    BROKEN_LINK: {
+        "": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES], "average_": [*SHARES],
+        "delayed_": [*SHARES],
+    },
     f"slow-link:{OREGON}@2,delay=0.6s": {
         "": [OREGON], "remaining_sites_": [VIRGINIA, OHIO], "mean_": [*SHARES], "average_": [*SHARES],
-        "fault_site_": [OREGON], "other_sites_": [VIRGINIA, OHIO],
+        "delayed_": [*SHARES], "fault_site_": [OREGON], "other_sites_": [VIRGINIA, OHIO],
     },
 }  # fmt: skip
 """The sites that count in the columns of ``scores`` with each prefix."""
@@ -104,10 +109,10 @@ def test_the_other_sites_use_another_replica(nearest, others):
     assert [[*rows["site"]] for rows in groups.values()] == others
 
 
-@pytest.mark.parametrize(("columns", "share"), [({}, 1), ({"crashed": False}, 0.15)])
-def test_the_delayed_share_follows_its_label_and_the_released_one_stays(columns, share):
+@pytest.mark.parametrize("columns", [{}, {"crashed": False}])
+def test_the_delayed_share_is_weighted_by_users_with_or_without_a_faulty_site(columns):
     scores = scores_in(three_sites(**columns), {"c": 8})
-    assert (scores["delayed_ops_share"], scores["delayed_share"]) == (share, 0.5)
+    assert (scores["delayed_ops_share"], scores["delayed_share"]) == (0.15, 0.5)
 
 
 def test_the_mean_afterwards_does_not_skip_the_site_that_each_trial_hits():
@@ -127,6 +132,20 @@ def test_each_trial_counts_the_clients_that_survive_it():
     scores = scores_in(trials, {"c": 2})
     assert scores["mean_after_ms"] == pytest.approx((20 + 2 * 30 + 10 + 2 * 50) / 6)
     assert "fault_site_downtime_p50_ms" not in scores
+
+
+@pytest.mark.parametrize(("lost", "prefix"), [(True, "surviving users, "), (False, "")])
+def test_the_latency_says_if_it_omits_lost_users(lost, prefix):
+    trials = three_sites(crashed=[True, False, False], before_ms=[10, 100, 100], after_ms=200)
+    trials[LOST_CLIENTS] = trials["crashed"] & lost
+    [row] = latency_rows(trials_of(trials))
+    assert (row.label, row.cells["p"][0].value) == (f"{prefix}latency before → after", 100 if lost else 70)
+
+
+def test_the_longest_wait_names_its_sites():
+    trials = three_sites(crashed=[True, False, False], longest_wait_ms=[9000, 7000, 1000])
+    [row] = (row for row in further_rows(trials_of(trials)) if row.measures[0].key == "longest_wait_p50_ms")
+    assert (row.label, row.cells["p"][0].value) == ("surviving sites, longest wait", 7000)
 
 
 def site_crashes(faults, folder, **settings):

@@ -264,7 +264,7 @@ def test_two_protocols_have_the_same_verdict_beside_groups_and_faults_that_spare
 @pytest.mark.parametrize(("waits_ms", "is_printed"), [(1810, False), (2000, True)])
 def test_the_longest_wait_is_printed_if_it_differs_but_always_has_a_score(waits_ms, is_printed):
     rows = crashes("raft", [1800] * 2, longest_wait_ms=waits_ms)
-    assert ("longest wait" in cells(topic_of(rows))) == is_printed
+    assert ("surviving sites, longest wait" in cells(topic_of(rows))) == is_printed
     assert scores_of(rows)["longest_wait_p50_ms"] == {"raft": waits_ms}
 
 
