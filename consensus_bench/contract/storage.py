@@ -42,3 +42,5 @@ CORRUPT: Final = Corrupt()
 """Replaces the value of a record that fails its checksum. Test with ``disk[key] is CORRUPT``."""
 LOST: Final = Lost()
 """The key that marks a lost disk. Test with ``LOST in disk``, and call ``ctx.forget(LOST)`` after the repair."""
+REPAIR_BLOCKED: Final = "repair_blocked"
+"""The note of a replica whose repair waits for a peer that its protocol could do without."""

@@ -13,6 +13,8 @@ from consensus_bench.checking.harness.manual import ManualNetwork
 from consensus_bench.checking.harness.trace import read_trace, write_trace
 from consensus_bench.checking.random_runs import Replacements, run_seeds
 from consensus_bench.checking.random_runs.recorder import execution_of
+from consensus_bench.checking.soak.scenarios import Fixed, draw
+from consensus_bench.checking.soak.schedules import schedules
 from consensus_bench.contract import ConfigError
 from consensus_bench.protocols.epaxos import EPaxos
 from consensus_bench.protocols.epaxos.messages import Executed
@@ -137,6 +139,14 @@ def test_a_failed_schedule_is_shrunk_stored_and_replayed(name, tmp_path):
 def test_random_replacements_install_copies(protocol):
     summary = run_seeds(protocol, range(4), style=Replacements)
     assert summary.notes["repaired"] and any(kind.startswith("Install") for kind in summary.messages)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("protocol", "expected"), [("multi-paxos", 4), ("raft", 4), ("epaxos", 4), ("mencius", 0)])
+def test_a_soak_has_replacements_if_the_protocol_copies_its_state(protocol, expected):
+    fixed = Fixed(3)
+    styles = [type(run) for run in schedules(draw(protocol, 1, fixed), fixed)]
+    assert styles.count(Replacements) == expected
 
 
 def run_epaxos(network: Network, among: set[int], rounds: int, until=bool) -> list:

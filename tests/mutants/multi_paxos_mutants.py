@@ -28,6 +28,7 @@ from consensus_bench.protocols.multi_paxos.quorum_reads import Fill, QuorumReads
 from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed, ReadIndex
 from consensus_bench.protocols.multi_paxos.repair.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.repair.losses import KnownLosses
+from consensus_bench.protocols.multi_paxos.repair.relay import RelayedQuery
 from consensus_bench.protocols.multi_paxos.repair.repair import Repair, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
@@ -498,6 +499,39 @@ class CountsOutdatedPromises(KnownLosses):
 
     def admit_promise(self, paxos: MultiPaxos, ctx: Context, source: int, promise: Promise) -> bool:
         return True
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=5)
+class CountsLateOutdatedPromises(KnownLosses):
+    """Discards the outdated promises that it holds, but counts one that arrives after the news of the loss."""
+
+    __slots__ = ()
+
+    def admit_promise(self, paxos: MultiPaxos, ctx: Context, source: int, promise: Promise) -> bool:
+        super().admit_promise(paxos, ctx, source, promise)
+        return True
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=5)
+class ConfusesLossesOfOneDisk(KnownLosses):
+    """Counts a reply that lists any loss of its sender, although it precedes a later one."""
+
+    __slots__ = ()
+
+    def is_outdated(self, sender: int, listed: tuple[tuple[int, int], ...]) -> bool:
+        return super().is_outdated(sender, listed) and all(replica != sender for replica, _ in listed)
+
+
+class RelayedLossNotStored(Mutant):
+    """Replies to a relayed query without noting the loss that it announces."""
+
+    __slots__ = ()
+    killed_by = LOSSES
+    replicas = 5
+
+    def on_relayed_query(self, ctx: Context, source: int, message: RelayedQuery) -> None:
+        is_peer = message.peer == self.me
+        super().on_relayed_query(ctx, source, msgspec.structs.replace(message, losses=()) if is_peer else message)
 
 
 @with_part(Mutant, killed_by=LOSSES, replicas=5)
@@ -1224,6 +1258,7 @@ MUTANTS = (
     CountsAbstentions, AddsVotesOfDifferentBallots, AdoptsValuesBelowTheLeader, RepairsFromDeposedLeader,
     ReadReplyOmitsUnreadableSlots, ReadsUnderExpiredGrant,
     CountsOutdatedPromises, LossesNotDurable, RejoinsWithoutOtherLosses, CountsOutdatedRepairReplies,
+    CountsLateOutdatedPromises, ConfusesLossesOfOneDisk, RelayedLossNotStored,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

@@ -38,6 +38,8 @@ Safety argument. Let p be the damaged replica, b(r) the bound of row r, and h = 
 Compacted instances are transferred as a snapshot (snapshots.py), and so is the state that precedes them (copies.py).
 
 The repair blocks while a peer is down or has lost its disk too, and with one or two replicas it can block indefinitely.
+That is a limit of this program: to do with a quorum, every vote and every fence would have to be made crash-consistent
+(multi_paxos/repair/losses.py). It reports such a wait, so that EPaxos is not ranked on that run.
 Queries and replies carry the incarnation in ``process``, so that replies to an earlier incarnation are ignored.
 """
 
@@ -45,6 +47,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from consensus_bench.contract import CORRUPT, LOST, Ballot, Command, Context, Message, TimerName
+from consensus_bench.contract.storage import REPAIR_BLOCKED
+from consensus_bench.protocols.common.quorums import majority
 from consensus_bench.protocols.epaxos.attributes import InstanceId, contains
 from consensus_bench.protocols.epaxos.catch_up import first_missing
 from consensus_bench.protocols.epaxos.messages import Commit, Committed, Executed, Fetch, Recover
@@ -185,6 +189,8 @@ class Repair(Abstention):
         epaxos.catch_up.expire(epaxos)
         if not self.is_bounded(epaxos):
             self.send_queries(epaxos, ctx)
+            if self._waits_beyond_quorum(epaxos):
+                ctx.note(REPAIR_BLOCKED)
             return
 
         awaits_copy = epaxos.copies.request_if_lacking(epaxos, ctx)
@@ -192,6 +198,12 @@ class Repair(Abstention):
             self._pass_on_deferred(epaxos, ctx)
         if not awaits_copy and self.fetch_below_bound(epaxos, ctx):
             self.rejoin(epaxos, ctx)
+
+    def _waits_beyond_quorum(self, epaxos: EPaxos) -> bool:
+        """Whether the repair waits for a silent peer, although a majority has replied and keeps running."""
+        running = [r for r in self.replies if not epaxos.suspected >> r & 1]
+        awaited = [r for r in epaxos.others if epaxos.suspected >> r & 1 and not self.is_fenced(epaxos, r)]
+        return bool(awaited) and len(running) >= majority(epaxos.cluster.size)
 
     def _pass_on_deferred(self, epaxos: EPaxos, ctx: Context) -> None:
         """Let a peer serve the deferred requests, because a copy of the state may take minutes."""

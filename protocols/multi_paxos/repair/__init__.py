@@ -10,5 +10,6 @@ Consensus-Based Storage", FAST 2018). There are two cases:
   for them. It votes in phase 2, because accepting a value at or above its promised ballot overwrites the slot anyway.
 
 Read repair.py first: in both cases, it gets the missing promise and values from the other replicas. losses.py keeps
-forgotten replies out of quorums. abstention.py elects a leader while some acceptors abstain.
+forgotten replies out of quorums, and relay.py gets replies past a cut link. abstention.py elects a leader while some
+acceptors abstain.
 """

@@ -11,7 +11,8 @@ and RepairReply. A reply is *outdated* if its receiver knows of a loss of the se
 quorum is *consistent* if none of its replies is outdated. Candidates and repairs use only such quorums.
 
 *Lemma.* Let Q be a consistent quorum, of promises or of a repair. If every member knew a fact when it replied, then
-each knows it whenever its state is intact afterwards. A fact is a loss, or that the promise is at least some ballot.
+each knows it whenever its state is intact after its own reply, even before Q is complete. A fact is a loss, or that
+the promise is at least some ballot.
 
 *Proof.* Only a repair can make a member r forget. The quorum R of that repair shares a member q with Q (repair.py),
 which is not r. If q replied in R after it replied in Q, it passed the fact on to r, unless q had forgotten it itself,
@@ -23,6 +24,8 @@ the new counterexample has a lower sum. So there is none with the lowest sum, an
 If a replica restarts during its repair, it may never hear of its own earlier loss, and all its replies would be
 outdated. A candidate therefore tells it (Losses), and so does RepairQuery. This is safe: a reply that lists a loss of
 its sender was still sent after that loss.
+
+Losses are never pruned. Each lost disk, and each restart during its repair, adds 18 bytes to every later promise.
 """
 
 from typing import TYPE_CHECKING, Final
@@ -74,6 +77,7 @@ class KnownLosses(State):
         outdated = [r for r, each in paxos.promises.items() if self.is_outdated(r, _listed_in(each))]
         for sender in outdated:
             del paxos.promises[sender]
+            ctx.send_unsynced(sender, Losses(self.known))
         counts = not self.is_outdated(source, _listed_in(promise))
         if not counts:
             ctx.send_unsynced(source, Losses(self.known))

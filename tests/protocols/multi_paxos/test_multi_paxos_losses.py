@@ -44,6 +44,46 @@ def forgotten_promise(protocol: type[Replica]) -> Network:
     return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
 
 
+def forgotten_promise_arrives_last(protocol: type[Replica]) -> Network:
+    """Like ``forgotten_promise``, but the promise of 1 arrives after that of 3."""
+    network = Network(protocol, 5, first_leader=0)
+    network.exchange()
+    network.fire(4, "election")
+    network.exchange(among={1, 4}, keep=Promise)
+    network.deliver(4, 4, Promise)
+    late = network.in_flight(Promise)
+    network.world.in_flight.clear()
+    damage_disk(network, 1)
+    network.exchange(among={0, 1, 2, 3})
+    network.fire(4, "retry")
+    network.exchange(among={3, 4})
+    network.world.in_flight += late
+    network.deliver(1, 4, Promise)
+    return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
+
+
+def promise_between_two_losses(protocol: type[Replica]) -> Network:
+    """Like ``forgotten_promise``, but 1 has lost its disk once before."""
+    network = Network(protocol, 5, first_leader=0)
+    network.exchange()
+    damage_disk(network, 1)
+    network.exchange()
+    network.fire(4, "election")
+    network.exchange(among={1, 4})
+    damage_disk(network, 1)
+    network.exchange(among={0, 1, 2, 3})
+    return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
+
+
+def repaired_through_the_leader(protocol: type[Replica]) -> Network:
+    """Like ``forgotten_promise``, but the queries of 1 reach only the leader."""
+    network = promised_and_lost(protocol)
+    network.world.in_flight[:] = [packet for packet in network.in_flight(RepairQuery) if packet[1] == 0]
+    network.exchange(among={0, 1, 2, 3})
+    assert network.replica(1).promised == (1, 0)
+    return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
+
+
 def witness_of_the_loss_restarts(protocol: type[Replica]) -> Network:
     """Like ``forgotten_promise``, but 3 restarts before it promises."""
     network = promised_and_lost(protocol)
@@ -78,6 +118,9 @@ def forgotten_repair_reply(protocol: type[Replica]) -> Network:
 
 SCHEDULES = [
     (forgotten_promise, mutants.CountsOutdatedPromises),
+    (forgotten_promise_arrives_last, mutants.CountsLateOutdatedPromises),
+    (promise_between_two_losses, mutants.ConfusesLossesOfOneDisk),
+    (repaired_through_the_leader, mutants.RelayedLossNotStored),
     (witness_of_the_loss_restarts, mutants.LossesNotDurable),
     (witness_of_the_loss_loses_its_disk, mutants.RejoinsWithoutOtherLosses),
     (forgotten_repair_reply, mutants.CountsOutdatedRepairReplies),
