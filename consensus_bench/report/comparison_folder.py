@@ -27,9 +27,9 @@ from consensus_bench.migrations.tables import (
     migrate_latencies,
     migrate_summary,
 )
-from consensus_bench.report.common.outcomes.observation import recorded_observation
 from consensus_bench.report.frames import Frame, Row, Series, indexed_rows, records, split_by
 from consensus_bench.report.memo import shared
+from consensus_bench.report.observation import recorded_observation
 from consensus_bench.simulation.faults.effects import NO_EFFECT
 from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.operations import COLUMNS, KIND_CODES, NEVER
