@@ -7,6 +7,7 @@ from consensus_bench.experiments.failover.tables import rows_of_trial
 from consensus_bench.measure.impact import is_timed_by_writes
 from consensus_bench.measure.light_load import without_hiding_probes
 from consensus_bench.measure.metrics.deadline import are_late, deadline_ns, observation_of
+from consensus_bench.measure.metrics.end_state import are_probes
 from consensus_bench.measure.operations import Window
 
 S = 10**9
@@ -69,12 +70,18 @@ def _of_late_requests(requests, seen, downtime_ms):
 
 def _of_the_end(outage, requests, seen, is_unstable):
     end_ns = seen.window.end_ns
-    last = requests.measured(Window(end_ns - 2 * S, end_ns))
-    has_level = outage.after_ms is not None and len(last) >= 20
+    own = requests[~are_probes(requests)]
+    last_ms = own.measured(Window(end_ns - 2 * S, end_ns)).latency_ns / MS
+    has_level = outage.after_ms is not None and len(last_ms) >= 20
     recent = requests.due_in(Window(end_ns - 15 * S, end_ns))
     return {
         "the latency afterwards is that of the end": (
-            not has_level or outage.after_ms <= 1.25 * last.latency_ns.mean() / MS + 10
+            not has_level or outage.after_ms <= 1.25 * _highest_mean(last_ms) + 10
         ),
         "an unstable site lately had a slow request": not is_unstable or recent.outlasts(100 * MS).any(),
     }
+
+
+def _highest_mean(sample):
+    """Two seconds can lack the slow path by chance."""
+    return sample.mean() + 3 * sample.std() / math.sqrt(len(sample))

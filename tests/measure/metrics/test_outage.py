@@ -104,10 +104,10 @@ def test_a_lasting_slowdown_has_a_latency_although_it_is_late() -> None:
     assert outage_in(rows, WINDOW, FAULT).after_ms == (3 * 1500 + 2000) / 4
 
 
-@pytest.mark.parametrize(("left_ms", "ongoing"), [(150, False), (600, True)])
-def test_an_outage_that_is_cut_off_within_a_second_is_ongoing(left_ms: int, ongoing: bool) -> None:
+@pytest.mark.parametrize(("left_ms", "downtime_ms"), [(150, 2000), (1000, 2000), (1001, np.inf)])
+def test_a_fault_in_the_last_second_of_the_load_is_timed_by_the_next_response(left_ms: int, downtime_ms: float) -> None:
     rows = table([*closed_loop(100, 0, FAULT), (FAULT, FAULT + 2 * S)])
-    assert outage_in(rows, Window(S, FAULT + left_ms * MS), FAULT).ongoing == ongoing
+    assert outage_in(rows, Window(S, FAULT + left_ms * MS), FAULT).downtime_ms == downtime_ms
 
 
 def test_one_slow_operation_near_the_end_is_not_the_outage() -> None:

@@ -47,20 +47,22 @@ def mean_by_shares(rows, column):
     return sum(SHARES[site] * mean for site, mean in means.items()) / sum(SHARES[site] for site in means.index)
 
 
-def recomputed(key, rows):
+def recomputed(key, rows, deadline_ms=1000):
     issued_s = rows["since_fault_s"] - rows["latency_ms"] / 1000
     is_after = rows["since_fault_s"] >= 0
     if key == "average_downtime_p50_ms":  # each site's outage, or the time for which its late requests stand
         sent = rows.assign(issued_s=issued_s).sort_values("issued_s")
         stands_ms = -1000 * sent.groupby("site")["issued_s"].diff(-1)
-        late_ms = stands_ms.where(sent["latency_ms"] > 1000).groupby(sent["site"]).sum()
+        late_ms = stands_ms.where(sent["latency_ms"] > deadline_ms).groupby(sent["site"]).sum()
         down_ms = {site: max(late_ms[site], recomputed("downtime", own)) for site, own in rows.groupby("site")}
         return sum(SHARES[site] * ms for site, ms in down_ms.items()) / sum(map(SHARES.get, down_ms))
     if "downtime" in key:  # the longest time in which a site waits, and gets no response
         previous_s = rows.groupby("site")["since_fault_s"].shift()
         oldest_s = issued_s[::-1].groupby(rows["site"]).cummin()
-        gap_ms = 1000 * (rows["since_fault_s"] - previous_s.clip(lower=oldest_s))[is_after].max()
-        return gap_ms if gap_ms > 100 else 0
+        gaps_ms = 1000 * (rows["since_fault_s"] - previous_s.clip(lower=oldest_s))[is_after]
+        gaps_ms = gaps_ms.groupby(rows["site"]).max()
+        later_ms = rows[issued_s > 5].groupby("site")["latency_ms"].median()  # a slower site is not down
+        return gaps_ms.where(gaps_ms > later_ms.clip(lower=100), 0).max()
     if key == "longest_wait_p50_ms":
         return rows.loc[is_after, "latency_ms"].max()
     if key == "delayed_ops_share":
@@ -77,9 +79,10 @@ def test_each_row_counts_the_sites_of_its_label(spec, tmp_path):
     operations = result.latencies(weighted=True).astype({"site": str}).sort_values("since_fault_s")
     scores = result.scores.iloc[0].dropna().filter(regex="(?<!total_)downtime_p50|longest_wait|delayed_ops|mean_")
     prefixes = {key: max(filter(key.startswith, GROUPS[spec]), key=len) for key in scores.index}
+    deadline_ms = 2000 if "slow-link" in spec else 1000  # a longer path may take up to the client timeout
     for key, prefix in prefixes.items():
         own = operations[operations["site"].isin(GROUPS[spec][prefix])]
-        assert scores[key] == pytest.approx(recomputed(key, own), rel=0.01), key
+        assert scores[key] == pytest.approx(recomputed(key, own, deadline_ms), rel=0.01), key
     assert {*prefixes.values()} == {*GROUPS[spec]}
 
 
