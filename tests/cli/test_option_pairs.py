@@ -39,6 +39,7 @@ CHEAP = {
     "checking.soak.schedules.SCHEDULES": 1,
     "checking.soak.schedules._LATE_READS": 1,
     "checking.soak.schedules._COMEBACKS": 1,
+    "checking.soak.schedules._REPLACEMENTS": 1,
 }
 
 

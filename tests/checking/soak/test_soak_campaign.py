@@ -102,6 +102,7 @@ def test_a_failed_scenario_is_minimized_and_reproduces(tmp_path: Path, monkeypat
     monkeypatch.setattr(soak_schedules, "SCHEDULES", 0)
     monkeypatch.setattr(soak_schedules, "_LATE_READS", 0)
     monkeypatch.setattr(soak_schedules, "_COMEBACKS", 0)
+    monkeypatch.setattr(soak_schedules, "_REPLACEMENTS", 0)
     monkeypatch.chdir(MUTANTS.parent)  # a path is saved relative to the working directory
     spec = "mutants/raft_mutants.py:ExecutesRetries"  # nearly every run shows it
     out = tmp_path / "soak"
@@ -128,6 +129,7 @@ def test_an_interrupted_soak_resumes(tmp_path: Path, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(soak_schedules, "SCHEDULES", 1)
     monkeypatch.setattr(soak_schedules, "_LATE_READS", 0)
     monkeypatch.setattr(soak_schedules, "_COMEBACKS", 0)
+    monkeypatch.setattr(soak_schedules, "_REPLACEMENTS", 0)
     done: list[int] = []
     uninterrupted = run_soak(Soak(protocol="raft", runs=4), tmp_path / "whole", jobs=1)
     real = soak_module.run_scenario

@@ -66,6 +66,7 @@ def test_the_summary_file_lists_the_pairs_never_reached(tmp_path: Path, monkeypa
     monkeypatch.setattr(schedules, "SCHEDULES", 0)
     monkeypatch.setattr(schedules, "_LATE_READS", 0)
     monkeypatch.setattr(schedules, "_COMEBACKS", 0)
+    monkeypatch.setattr(schedules, "_REPLACEMENTS", 0)
     arguments = ["raft", "--runs", "2", "--jobs", "1", "--out", str(tmp_path / "soak")]
     printed = CliRunner().invoke(command, arguments, standalone_mode=False, catch_exceptions=False).stdout
     with (tmp_path / "soak" / "pairs.csv").open(encoding="utf-8", newline="") as file:

@@ -6,6 +6,7 @@ from checking_helpers import mutant
 from stored_seeds import first_hit
 
 from consensus_bench.checking.random_runs import Comebacks, LateReads
+from consensus_bench.checking.random_runs.replacements import Replacements
 from consensus_bench.checking.soak.run import Verdict
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.checking.soak.schedules import SCHEDULES, schedules, with_schedules
@@ -16,7 +17,7 @@ def test_schedules_have_the_size_and_the_options_of_the_scenario() -> None:
     for seed in range(1, 9):
         scenario = draw("raft", seed)
         every = list(schedules(scenario, Fixed()))
-        runs = [run for run in every if not isinstance(run, LateReads | Comebacks)]
+        runs = [run for run in every if not isinstance(run, LateReads | Comebacks | Replacements)]
         assert len(runs) == SCHEDULES
         assert {run.size for run in runs} == {len(scenario.sites)}
         assert [run.seed for run in every] == [run.seed for run in schedules(scenario, Fixed())]
@@ -39,10 +40,11 @@ def test_schedules_extend_the_verdict_of_the_scenario(monkeypatch: pytest.Monkey
     monkeypatch.setattr("consensus_bench.checking.soak.schedules.SCHEDULES", 2)
     monkeypatch.setattr("consensus_bench.checking.soak.schedules._LATE_READS", 1)
     monkeypatch.setattr("consensus_bench.checking.soak.schedules._COMEBACKS", 1)
+    monkeypatch.setattr("consensus_bench.checking.soak.schedules._REPLACEMENTS", 1)
     passed, failed = Verdict(seed=1, operations=7), Verdict(seed=1, property="agreement")
     correct = draw("raft", 1, Fixed(3))
     extended = with_schedules(passed, correct, Fixed())
-    assert extended == msgspec.structs.replace(passed, schedules=4, invariants=extended.invariants)
+    assert extended == msgspec.structs.replace(passed, schedules=5, invariants=extended.invariants)
     assert {"durable decisions", "votes", "elections"} <= extended.invariants
     assert with_schedules(failed, correct, Fixed()) == failed
 
