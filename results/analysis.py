@@ -145,6 +145,16 @@ sweep.plot("conflict", ax=right, y="execute_p99_ms")
 plt.show()
 
 # %% [markdown]
+# A study stores no operations, but `rerun(conflict=25)` simulates a row again and returns an ordinary result.
+# `rerun_all()` does so for every row. Runs on the same axes are labelled by the settings in which they differ.
+
+# %%
+axes = plt.subplots(figsize=(7, 3.5), layout="constrained")[1]
+for row in sweep.rerun_all():
+    row.plot("tail", axes, protocols="epaxos")
+plt.show()
+
+# %% [markdown]
 # ## Three figures from `results.csv`
 #
 # Every run writes one tidy table, which is also `estimates`. It has a row per setting, condition, protocol, site and

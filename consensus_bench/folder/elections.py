@@ -1,8 +1,10 @@
 """Makes and reads the tables of an election experiment."""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from itertools import batched
 from pathlib import Path
+from statistics import fmean
 from typing import Any, Final
 
 import msgspec
@@ -19,11 +21,11 @@ TIMES: Final = ("mean_ms", "min_ms", "p10_ms", "p50_ms", "p90_ms", "p99_ms", "p9
 """The times in ``summary``, under the names that limits and studies use."""
 
 
-def election_tables(elect_ms: Sequence[float | None]) -> Tables:
+def election_tables(elect_ms: Sequence[float | None], series: int = 1) -> Tables:
     """Return ``elections.csv`` and ``quantiles.csv``."""
     return {
         "elections.csv": Csv(("trial", "elect_ms"), enumerate(elect_ms)),
-        "quantiles.csv": Csv(("statistic", "elect_ms"), summary(elect_ms).items()),
+        "quantiles.csv": Csv(("statistic", "elect_ms"), summary(elect_ms, series).items()),
     }
 
 
@@ -33,19 +35,28 @@ def read_elections(folder: Path) -> list[float | None]:
     return [float(cell) if (cell := line.partition(",")[2]) else None for line in lines]
 
 
-def summary(elect_ms: Sequence[float | None]) -> dict[str, float | int | None]:
-    """Return the mean, quantiles and extremes. A timeout counts as infinite, and infinite statistics are None."""
-    ordered = sorted(math.inf if t is None else t for t in elect_ms)
-    numbers: dict[str, float] = {"mean": math.fsum(ordered) / len(ordered), "min": ordered[0]}
-    numbers |= {f"p{100 * share:g}": quantile(ordered, share) for share in QUANTILES}
-    numbers["max"] = ordered[-1]
+def series_in(scenario: Mapping[str, Any]) -> int:
+    """Return the number of seeds of a recorded ``scenario``. Each has an equally long series of trials."""
+    return len(seeds) if isinstance(seeds := scenario.get("seed"), list) else 1
+
+
+def summary(elect_ms: Sequence[float | None], series: int = 1) -> dict[str, float | int | None]:
+    """Return the mean, quantiles and extremes. A timeout counts as infinite, and infinite statistics are None.
+
+    As in a study, a quantile is the mean of those of the ``series``.
+    """
+    times = [math.inf if t is None else t for t in elect_ms]
+    by_series = [sorted(each) for each in batched(times, len(times) // series, strict=True)]
+    numbers: dict[str, float] = {"mean": math.fsum(times) / len(times), "min": min(times)}
+    numbers |= {f"p{100 * share:g}": fmean(quantile(each, share) for each in by_series) for share in QUANTILES}
+    numbers["max"] = max(times)
     finite = {name: value if math.isfinite(value) else None for name, value in numbers.items()}
-    return {"trials": len(ordered), "without_leader": ordered.count(math.inf), **finite}
+    return {"trials": len(times), "without_leader": times.count(math.inf), **finite}
 
 
 def _limited_rows(folder: Path) -> list[dict[str, Any]]:
-    protocol = display_name((read_manifest(folder) or {})["scenario"]["protocol"])
-    cells = (protocol, *summary(read_elections(folder)).values())
+    scenario = (read_manifest(folder) or {})["scenario"]
+    cells = (display_name(scenario["protocol"]), *summary(read_elections(folder), series_in(scenario)).values())
     return [dict(zip(("protocol", "count", "without_leader", *TIMES), cells, strict=True))]
 
 

@@ -17,6 +17,8 @@ DEFAULT_LOAD: Final = "has_default_load"
 """This key of a manifest is true if the command chose a rate, because the user gave no load."""
 SIZING_LIMITS: Final = "sizing_limits"
 """This key of a manifest has the limits that made the runs longer or more, if any did."""
+STUDY_ROW: Final = "study_row"
+"""If the run repeats a row of a study, this key of its manifest has the ``study`` and ``where`` that row is."""
 
 
 class Violation(msgspec.Struct, frozen=True):

@@ -197,7 +197,7 @@ class Deviation(msgspec.Struct, frozen=True):
 
 class _Violation(Explained, frozen=True):
     protocol: str = ""
-    seed: int = 0
+    seed: int | list[int] = 0
     property: str = ""
     detail: str = ""
     replay: str = ""

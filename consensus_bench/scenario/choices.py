@@ -1,4 +1,4 @@
-"""Chooses what a user leaves open: the load, the length of the runs, and the samples of quiet sites.
+"""Chooses what a user leaves open: the load, the runs' length, the samples of quiet sites, and which presets batch.
 
 The choices follow from the scenario alone. A study's row thus gets those of its command with the same settings.
 """
@@ -18,6 +18,7 @@ from consensus_bench.scenario.fields import Given
 from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.resolve import Outline, Setup, outline_of, prepare
 from consensus_bench.scenario.run_lengths import chosen_lengths, operations_for_limits, samples_for_quiet_sites
+from consensus_bench.scenario.saturated_presets import saturated_presets
 from consensus_bench.scenario.scenario import Scenario
 from consensus_bench.simulation.faults.parsing import fault_line
 from consensus_bench.simulation.workload import Workload
@@ -91,6 +92,8 @@ def choices(scenario: Scenario, given: Mapping[str, Any], outline: Outline) -> C
         rate = chosen_rate(scenario, outline)
         usual["workload"] = {"rate": rate}
         scenario = replace(scenario, workload=replace(scenario.workload, rate=rate, think_ms=0.0))
+    elif "saturated_presets" not in given and (saturated := saturated_presets(scenario, outline)):
+        usual["saturated_presets"] = saturated
 
     usual |= _sizes(replace(scenario, limits=()), given, outline)
     needed = _sizes(scenario, given, outline) if scenario.limits else {}

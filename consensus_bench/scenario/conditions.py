@@ -34,6 +34,10 @@ def _has_leader(setup: Setup) -> bool:
     return any(entry.protocol.has_leader for entry in setup.entries)
 
 
+def _has_listed_preset(setup: Setup) -> bool:
+    return any(entry.label in setup.scenario.saturated_presets and entry.has_load_options for entry in setup.entries)
+
+
 def _has_closed_loop(setup: Setup) -> bool:
     return not (setup.workload.rate or "clients" in setup.scenario.unused)
 
@@ -93,6 +97,7 @@ ZONES: Final = Condition(lambda setup: has_zones(setup.geography.places), "sites
 LOCAL_CLIENTS: Final = Condition(
     lambda setup: not set(setup.client_sites).isdisjoint(setup.sites), "clients at the site of a replica"
 )
+LISTED_PRESET: Final = Condition(_has_listed_preset, "presets among the protocols, such as raft-etcd")
 LEADER: Final = Condition(lambda setup: _has_leader(setup) or _has_faults(setup), "protocols with a leader")
 ONE_FIRST_LEADER: Final = Condition(
     lambda setup: _starts_at_leader(setup) or _has_faults(setup), "protocols other than groups with --leaders home"

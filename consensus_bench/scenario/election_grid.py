@@ -1,7 +1,7 @@
 """Applies one combination of a study's settings to an election experiment."""
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.contract.registry import display_name, find_protocol, split_entry
@@ -12,6 +12,8 @@ from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.scenario.study_grid import Point
 from consensus_bench.topology.closed_forms import Roles
 
+ELECTION_PROTOCOLS: Final = ("raft", "multi-paxos")
+
 
 def elections_at(data: Mapping[str, Any], point: Point) -> list[tuple[str, Elections, Prepared]]:
     """Return the label and the settings of each protocol and seed at ``point``."""
@@ -19,7 +21,7 @@ def elections_at(data: Mapping[str, Any], point: Point) -> list[tuple[str, Elect
     given = {key: value for key, value in data.items() if key not in others}
     common = dict(data.get("options", {}).get("*", {}))
     per_protocol = dict(data.get("options", {}))
-    entries = data.get("protocols", ("raft", "multi-paxos"))
+    entries = data.get("protocols", ELECTION_PROTOCOLS)
     protocols = {label or display_name(spec): spec for label, spec in map(split_entry, entries)}
     options_types = [find_protocol(spec).options_type for spec in protocols.values()]
     option_names = {name for each in options_types for name in each.__struct_fields__} - {*Roles._fields}

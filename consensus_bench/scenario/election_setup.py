@@ -64,6 +64,7 @@ class Prepared(msgspec.Struct, frozen=True):
     """
     trials: int
     seed: int
+    """That of the first series."""
     warnings: tuple[str, ...] = ()
 
 
@@ -109,7 +110,7 @@ def prepare(e: Elections) -> Prepared:
         timer_resolution_ms=e.timer_resolution_ms,
     )
     window = round(options["heartbeat_ms"] * 1e6) if since == "crash" else 0
-    return Prepared(identity, trial, window, e.trials, e.seed, tuple(warnings))
+    return Prepared(identity, trial, window, e.trials, e.seeds[0], tuple(warnings))
 
 
 def scenario_text(prepared: Prepared, given: Given | None = None) -> str:

@@ -11,7 +11,7 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.contract.quantities import MS, range_ms, timeout_range_ms
 from consensus_bench.scenario import shared_settings as shared
 from consensus_bench.scenario.conditions import ZONES, has_zones
-from consensus_bench.scenario.fields import Completed, Given, Setting
+from consensus_bench.scenario.fields import Completed, Given, Setting, as_text
 from consensus_bench.scenario.flag_values import names, settings_of
 from consensus_bench.scenario.option_defaults import of_classes, recorded_options
 from consensus_bench.topology.table_format import TableFormat
@@ -30,6 +30,14 @@ def _parse_count(name: str, text: str) -> int:
         return int(text)
     except ValueError:
         raise ConfigError(f"{name} {text}: expected a number of elections") from None
+
+
+def _parse_seeds(name: str, text: str) -> int | list[int]:
+    try:
+        first, *others = map(int, text.split(","))
+    except ValueError:
+        raise ConfigError(f"{name} {text}: expected a seed, or several such as 1,2,3") from None
+    return [first, *others] if others else first
 
 
 class Elections(Completed, frozen=True, kw_only=True):
@@ -79,7 +87,9 @@ class Elections(Completed, frozen=True, kw_only=True):
     trials: Annotated[int, Setting(
         "Set the number of elections.", "COUNT", "Runs", common=True, name="runs", parse=_parse_count, least=1,
         most=MAX_TRIALS, aliases=("seeds", "elections_per_seed"), always_saved=True)] = 1000
-    seed: Annotated[int, Setting("Set the random seed.", "SEED", "Runs", always_saved=True)] = 1
+    seed: Annotated[int | tuple[int, ...], Setting(
+        "Set the random seed. With several, each runs a series of --runs elections, as in a study, and the mean and "
+        "the percentiles are averaged over the series.", "SEED,...", "Runs", parse=_parse_seeds, always_saved=True)] = 1
     options: Annotated[dict[str, Any], replace(shared.OPTIONS, always_saved=True)] = msgspec.field(default_factory=dict)
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, shared.OUT] = ""
@@ -92,6 +102,16 @@ class Elections(Completed, frozen=True, kw_only=True):
         *shared.TABLE_KEYS,
     )
     # fmt: on
+
+    @property
+    def seeds(self) -> tuple[int, ...]:
+        """The seed of each series."""
+        return (self.seed,) if isinstance(self.seed, int) else self.seed
+
+    def validate(self) -> None:
+        super().validate()
+        if not self.seeds or len({*self.seeds}) < len(self.seeds):
+            raise ConfigError(f"--seed {as_text(self.seed)}: expected one or more distinct seeds")
 
     @classmethod
     def from_file(cls, data: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -6,6 +6,7 @@ import msgspec
 
 from consensus_bench.contract import Options, Replica
 from consensus_bench.contract.registry import find_protocol, make_options
+from consensus_bench.scenario.option_defaults import options_under_load
 from consensus_bench.scenario.roles import roles_in, with_non_members
 from consensus_bench.topology.closed_forms import Roles
 
@@ -28,6 +29,15 @@ class ProtocolEntry(msgspec.Struct, frozen=True):
     def all_options(self, size: int) -> Options:
         """The options for a cluster of ``size`` replicas, with defaults filled in."""
         return make_options(self.protocol, self.options, size)
+
+    @property
+    def has_load_options(self) -> bool:
+        """Whether it is a preset whose system behaves otherwise under load."""
+        return bool(options_under_load(self.protocol.name))
+
+    def under_load(self) -> ProtocolEntry:
+        """Add the options with which a preset predicts its system's throughput, unless the user has set them."""
+        return msgspec.structs.replace(self, options=options_under_load(self.protocol.name) | self.options)
 
     def tolerates(self, size: int) -> int:
         """How many of ``size`` replicas may crash."""

@@ -214,7 +214,8 @@ def prepare(
     """
     with _prefixed(where), kept_warnings() as warnings:
         setup = _prepare(scenario, cluster or cluster_of(scenario, topology_of(scenario, load)))
-    return setup.scenario.finished(msgspec.structs.replace(setup, warnings=tuple(warnings)))
+    entries = tuple(each.under_load() if each.label in scenario.saturated_presets else each for each in setup.entries)
+    return setup.scenario.finished(msgspec.structs.replace(setup, entries=entries, warnings=tuple(warnings)))
 
 
 @contextmanager

@@ -211,6 +211,11 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         'Set protocol options, by protocol label. The label "*" applies to every protocol that has the option. Python '
         "also accepts options without a label, and --set lines.", has_flag=False, accepts=shared.OPTIONS.accepts,
         fixed="name an option, as in raft.batch_size", always_saved=True)] = msgspec.field(default_factory=dict)
+    saturated_presets: Annotated[tuple[str, ...], Setting(
+        "Give these presets the options that their systems use under load, such as batching for raft-etcd "
+        "(docs/throughput.md#presets).", "NAME,...", "Protocols", parse=flag_values.names_or_none, is_derived=True,
+        default_text="those that the load saturates", fixed="name the option, as in raft-etcd.batch_size",
+        needs=(conditions.LISTED_PRESET,))] = ()
     faults: Annotated[tuple[AnyFault, ...], Setting(
         "Inject a fault (repeatable; see docs/faults.md). Sweeps run without it. For example, crash:leader@10+5 "
         "crashes the leader at 10 s and restarts it 5 s later.", "KIND:TARGET@AT+DURATION", "Faults", common=True,

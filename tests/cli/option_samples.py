@@ -96,6 +96,7 @@ SHARED: dict[str, list[Sample]] = {
     "--rate": [None, "20"],
     "--conflict": [None, "100"],
     "--zipf-constant": [None, "1.2"],
+    "--saturated-presets": [None, "none"],
     "--least-samples": [None, "5"],
     "--read-percent": [None, "50"],
     "--read-by": [None, "lease"],
@@ -336,7 +337,7 @@ MODES = {
         "--conflict --read-percent --size --state-size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --most-runs --process --route --read-by --witnesses --learners "
         "--preferred-leaders --zipf-constant --locality --keys-per-command --written-keys --least-samples "
-        " --retries --backoff",
+        "--saturated-presets --retries --backoff",
     ),
     "elections": Mode(
         "elections",

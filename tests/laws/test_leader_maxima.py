@@ -7,7 +7,6 @@ from itertools import combinations
 
 import pytest
 from leader_maxima import HEADERS, closed_form, findings_of, search_for
-from msgspec.structs import replace
 
 import consensus_bench
 
@@ -167,7 +166,7 @@ def test_packet_loss_limits_the_maximum_as_in_tcp_reno(protocol, loss, tmp_path)
 @pytest.mark.xslow
 def test_all_replicas_keep_up_only_with_what_the_slowest_disk_carries():
     search = search_for("raft", **FAR_FOLLOWERS["slow disk"] | {"profile": {"sites.Montreal.disk_mbps": 240}})
-    assert 0.88 < findings_of(replace(search, checks_lag=True)).keep_up_ops / (240e6 / 8 / (64 * KB)) < 1
+    assert 0.88 < findings_of(search).keep_up_ops / (240e6 / 8 / (64 * KB)) < 1
 
 
 @pytest.mark.xslow

@@ -2,10 +2,12 @@
 
 import math
 
+import pandas as pd
 import pytest
 
 import consensus_bench
 from consensus_bench.api.kinds import experiment
+from consensus_bench.api.running import run_experiment
 from consensus_bench.measure.limits import Limit, metrics_of, verdicts
 
 SHARED = {"protocols": ["raft", "epaxos"], "sites": ["Virginia", "Oregon", "Dublin"], "jobs": 1}
@@ -90,3 +92,44 @@ def test_a_study_has_the_scores_of_elections(tmp_path):
     assert_same_scores(command, study)
     assert_limits_see_the_scores("elections", command)
     assert_limits_see_the_scores("study", study)
+
+
+ELECTIONS = {"kind": "elections", "runs": 2, "elections_per_seed": 12, "jobs": 1}
+ONE_SEED = {"runs": 1, "protocols": ["raft"]}
+SEARCHES = SHARED | ONE_SEED | {"kind": "throughput", "sites": ["us-east-1:3"], "profile": SLOW_MACHINES}
+STUDIES = {
+    "latency": ({"conflict": [2, 50]}, SHORT),
+    "held users and load": ({"replicas": [3, 4], "size": "16,256KB"}, {"jobs": 1, "duration": 2} | ONE_SEED),
+    "shares and options": ({"share.Oregon": [80], "raft.batch_size": [1, 8]}, SHORT),
+    "faults": ({"fault": "none;crash:leader@2"}, SHARED | {"rate": 20, "protocols": ["raft"]}),
+    "a parameter of a fault": ({"fault.delay_ms": "0,40ms"}, SHORT | {"faults": ["slow-link:leader@0"]}),
+    "failover": ({"election_timeout": "300;600"}, TRIALS | {"kind": "failover", "runs": 2}),
+    "varied faults": ({"fault": "crash:leader;pause:leader"}, TRIALS | ONE_SEED | {"kind": "failover"}),
+    "several faults": (
+        {"rate": [20]},
+        SHARED | ONE_SEED | {"kind": "failover", "faults": ["crash:leader", "pause:leader"]},
+    ),
+    "throughput": ({"size": [16, 1024]}, SEARCHES),
+    "elections": ({"election_timeout": "150,300;1s", "logs": ["equal", "staggered"]}, ELECTIONS),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "case",
+    [each if each in ("latency", "elections") else pytest.param(each, marks=pytest.mark.xslow) for each in STUDIES],
+)
+def test_each_opened_row_has_the_scores_of_its_study(case, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    vary, given = STUDIES[case]
+    study = run_experiment("study", None, given | {"vary": vary})
+    rows = study.rerun_all(jobs=1)
+
+    opened = pd.concat(row.scores for row in rows)
+    assert len(opened) == len(study.scores)
+    for name in opened.dropna(axis="columns", how="all"):
+        error = 0.005 if "kind" not in given and "_ms" in name else 0
+        is_scored = opened[name].notna().to_numpy()
+        expected = pytest.approx(study.scores[name][is_scored].tolist(), rel=error, abs=2e-6)
+        assert opened[name][is_scored].tolist() == expected, name
+    assert [row.manifest.get("scenario_warnings", []) for row in rows] == [[]] * len(rows)

@@ -1,5 +1,6 @@
 """A run's identity and its saved scenario include everything that affects it."""
 
+import re
 import tomllib
 from hashlib import sha256
 from random import Random
@@ -64,6 +65,7 @@ VALUES = {
         "precision": [5], "min_distance_km": [500], "load_rates": [[], [10]], "conflict_levels": [[]],
         "nemesis": [{}, {"swarm": False}, {"stopped_at_most": 0}, {"kinds": ["crash"]}],
         "processes": [[f"{__name__}:idle"]], "least_samples": [0, 5], "most_seeds": [12],
+        "saturated_presets": [["raft-etcd"]],
     },
     Failover: COMMON | {
         "background": [["slow-cpu:leader"]], "at": [4], "settle": [2],
@@ -145,7 +147,8 @@ def test_a_default_nemesis_is_saved_with_its_kinds_and_not_mistaken_for_a_fault_
 
 def test_default_schedules_are_those_of_the_releases():
     lines = [fault_line(fault) for seed in range(20) for fault in Nemesis().draw(seed, list("abcde"), 16.0)]
-    assert sha256("\n".join(lines).encode()).hexdigest()[:16] == "c58183a43a4d51b8"
+    as_released = re.sub(r"((?:delay|offset|period)=[-\d.]+)s", r"\1", "\n".join(lines))
+    assert sha256(as_released.encode()).hexdigest()[:16] == "c58183a43a4d51b8"
     assert all(KINDS[kind].survivable for kind in SAFE)
 
 

@@ -78,6 +78,7 @@ EXCEPTIONS = {
     **dict.fromkeys(("written_keys", "written_share"), "needs several keys, whatever the workload"),
     "most_seeds": "needs elections, whatever the workload",
     "state_size": "needs a replica that lacks the state, whatever the workload",
+    "saturated_presets": "needs a preset, whatever the workload",
     "least_samples": "needs a tiny share, whatever the workload",
     "layout": "holds the keys that say how to read a trace, which other workloads refuse",
     **dict.fromkeys((key for key in Scenario.declared() if key.startswith("table")), "says how to read a latency file"),

@@ -504,6 +504,7 @@ TESTED_IN = {
     "inputs/latency/test_categories.py": "table_where",
     "inputs/tabular/test_sheets.py": "table_sheet",
     "experiments/comparison/test_min_distance.py": "min_distance_km",
+    "scenario/test_saturated_presets.py": "saturated_presets",
     "scenario/test_state_size.py": "state_size",
     "experiments/test_quiet_sites.py": "least_samples",
     "experiments/comparison/test_comparison.py": "precision",

@@ -51,6 +51,9 @@ class Variants(msgspec.Struct, frozen=True):
                 if capacity:
                     each.share_link_limit(capacity)
                 each.check_hidden_limit(limit_ops)
+
+        for each in variants:
+            each.check_lag()
         return variants
 
 

@@ -21,7 +21,14 @@ from consensus_bench.report.model import ALL_SITES, Row, Topic
 from consensus_bench.report.notes import as_notes
 from consensus_bench.report.ranking import Verdict, verdict
 from consensus_bench.report.topics.availability import AVAILABILITY, availability_row
-from consensus_bench.report.topics.latency import P99, commit_row, latency_topic, median_row, percentile_row
+from consensus_bench.report.topics.latency import (
+    P99,
+    closed_loop_rows,
+    commit_row,
+    latency_topic,
+    median_row,
+    percentile_row,
+)
 from consensus_bench.report.topics.latency_notes import latency_notes, seed_questions
 from consensus_bench.report.topics.latency_parts import TRIP, Causes, with_unsplit
 from consensus_bench.report.topics.real_code import latency_caveats, leader_disk_caveats
@@ -64,7 +71,11 @@ def printed_latency(run: ComparisonFolder) -> Topic:
     if _of_other_workloads(run) or _awaits_other_workloads(run):
         own = replace(own, phrase="with your workload")
         parts = tuple(replace(each, is_minor=True) for each in parts)
-    rows = [replace(own, details=(*own.details, *medians, *without_retries(run), *parts))]
+    rows = [
+        replace(
+            own, details=(*own.details, *closed_loop_rows(latency_runs(run)), *medians, *without_retries(run), *parts)
+        )
+    ]
     for row in others:
         if row in differing:
             rows.append(replace(row, details=causes.conflicts(row)))

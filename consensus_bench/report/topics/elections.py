@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import batched
 from statistics import fmean
 from typing import Any, Final
 
@@ -9,7 +10,7 @@ from msgspec.structs import replace
 
 from consensus_bench.folder.elections import QUANTILES, TIMES, summary
 from consensus_bench.measure.metrics.definition import samples_needed
-from consensus_bench.measure.metrics.intervals import student_interval
+from consensus_bench.measure.metrics.intervals import quantile, student_interval
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.estimates import exact, of_seeds, of_trials
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
@@ -56,9 +57,9 @@ def series_scores(series: Iterable[Mapping[str, Any]]) -> dict[str, dict[str, fl
     return scores
 
 
-def election_topic(protocol: str, elect_ms: Sequence[float | None]) -> Topic:
+def election_topic(protocol: str, elect_ms: Sequence[float | None], series: int = 1) -> Topic:
     """A trial that timed out, whose time is None, counts as infinite."""
-    rows = {row.measures[0].key: row for row in _times(protocol, elect_ms)}
+    rows = {row.measures[0].key: row for row in _times(protocol, elect_ms, series)}
     timed_out = elect_ms.count(None)
     counts = (
         _count(protocol, "trials", "trials", len(elect_ms)),
@@ -69,14 +70,18 @@ def election_topic(protocol: str, elect_ms: Sequence[float | None]) -> Topic:
     return Topic(metric="elections", rows=ordered, deciding=deciding)
 
 
-def _times(protocol: str, elect_ms: Sequence[float | None]) -> Iterator[Row]:
+def _times(protocol: str, elect_ms: Sequence[float | None], series: int) -> Iterator[Row]:
     """Leave out the percentiles that are just the maximum, for lack of trials."""
     by_trial = {trial: math.inf if ms is None else ms for trial, ms in enumerate(elect_ms)}
-    statistics = [*summary(elect_ms).items()][-len(TIMES) :]
+    statistics = [*summary(elect_ms, series).items()][-len(TIMES) :]
     for key, (name, ms) in zip(TIMES, statistics, strict=True):
-        if key != "p50_ms" and samples_needed(key) > len(elect_ms):
+        if key != "p50_ms" and samples_needed(key) > len(elect_ms) // series:
             continue
-        if name in _SHARES:
+        if name in _SHARES and series > 1:
+            parts = enumerate(batched(by_trial.values(), len(elect_ms) // series, strict=True))
+            by_series = {number: quantile(sorted(times), _SHARES[name]) for number, times in parts}
+            estimate = of_seeds(by_series, is_steady=True)
+        elif name in _SHARES:
             estimate = of_trials(by_trial, _SHARES[name])
         elif name == "mean":
             estimate = _mean(by_trial)

@@ -30,6 +30,7 @@ MEAN: Final = Measure(key="mean_ms", name="mean", number=rounded, unit="ms", bet
 P99: Final = replace(MEAN, key="p99_ms", name="p99", alike=0.1)
 MEDIAN: Final = replace(MEAN, key="p50_ms", name="median", better="")
 _PERCENTILES: Final = (MEDIAN, replace(MEDIAN, key="p90_ms", name="p90"), replace(MEDIAN, key="p999_ms", name="p99.9"))
+_ACHIEVED: Final = Measure(key="throughput_ops", name="", number=rounded, unit="ops/s")
 _STALENESS: Final = replace(P99, key="staleness_p99_ms", better="")
 
 
@@ -82,6 +83,19 @@ def commit_row(runs: LatencyRuns, site: str = ALL_SITES) -> Row:
     cells = {name: _mean_and_p99(runs, name, "", site, "commit") for name in runs.protocols}
     measures = (replace(MEAN, better=""), replace(P99, better=""))
     return Row(condition=COMMIT, label="commit only", measures=measures, cells=cells, site=site)
+
+
+def is_closed_loop(manifest: Manifest) -> bool:
+    """Whether a number of clients sets the load."""
+    return not manifest.workload.rate and manifest.workload.keys != "trace"
+
+
+def closed_loop_rows(runs: LatencyRuns) -> list[Row]:
+    """Return the throughput of a closed loop. It is not ranked, because it follows from the latency."""
+    if not is_closed_loop(runs.manifest):
+        return []
+    cells = {name: (Estimate(runs.value(name, _ACHIEVED.key)),) for name in runs.protocols}
+    return [Row(condition=OWN, label="throughput", measures=(_ACHIEVED,), cells=cells)]
 
 
 def median_row(runs: LatencyRuns) -> Row:

@@ -7,6 +7,7 @@ from typing import Final
 from consensus_bench.measure.metrics.by_kind import prefixed
 from consensus_bench.measure.metrics.election_spread import has_few_elections, is_up_to_elections
 from consensus_bench.report.common.outcomes.verdicts import sets_own_load
+from consensus_bench.report.common.setup.presets import BATCHES_ALONE, unbatched_rivals
 from consensus_bench.report.model import ALL_SITES, Doubt, Estimate
 from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
 
@@ -85,6 +86,8 @@ def fairness_doubts(runs: LatencyRuns, protocol: str, kind: str = "") -> Iterato
         yield STALE_READS._replace(rivals={*runs.protocols} - {*runs.stale})
     if protocol in runs.spared:
         yield MISSED._replace(rivals=runs.spared[protocol])
+    if rivals := unbatched_rivals(runs.manifest, protocol):
+        yield Doubt(BATCHES_ALONE, high=math.inf, rivals=rivals)
     if overloads_itself(runs, protocol):
         yield OWN_OVERLOAD
 

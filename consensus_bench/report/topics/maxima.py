@@ -51,9 +51,8 @@ class Maximum(Struct, frozen=True, kw_only=True):
     cpu_us: float
     busiest_cpu_us: float
     batch_size: int | None
-    lags: bool
-    """Whether replicas fall behind at the maximum. All keep up at ``keep_up_ops``."""
     keep_up_ops: float
+    """If replicas fall behind at the maximum, the highest load at which all keep up."""
     successors: tuple[str, ...]
     """The sites of the new leader, if a fault replaced the first one."""
     unserved_sites: tuple[str, ...]
@@ -110,7 +109,6 @@ def _highest(variants: Sequence[Sequence[_Search]]) -> Maximum:
         cpu_us=_mean(seeds, "cpu_us_per_op"),
         busiest_cpu_us=_mean(seeds, "busiest_cpu_us_per_op"),
         batch_size=max(map(int, _distinct(seeds, "batch_size")), default=None),
-        lags=0 in _distinct(seeds, "all_up_to_date"),
         keep_up_ops=min(_distinct(seeds, "keep_up_ops"), default=math.nan),
         successors=_distinct(seeds, "successor"),
         unserved_sites=tuple(dict.fromkeys(unserved)),

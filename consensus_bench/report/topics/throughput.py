@@ -12,7 +12,7 @@ from consensus_bench.folder.throughput import CPU
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.migrations.unmeasured import has_batching_presets, tried_other_options
 from consensus_bench.report.common.outcomes.caveats import saturated, with_local_reads
-from consensus_bench.report.common.setup.presets import batching_alone
+from consensus_bench.report.common.setup.presets import BATCHES_ALONE, batching_alone
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.model import Estimate, Measure, Row, Topic
 from consensus_bench.report.ranking import gap, verdict
@@ -96,7 +96,7 @@ def searched_topic(searches: Frame, manifest: Manifest, *, hot_share: float | No
     row = _row("configured", _own_options(found), SEARCHED, cells)
     if manifest.scenario.slo:
         row = _row("configured", ("within the target", "within the target"), UNDER_TARGET, cells)
-    details = (*lag_details(found), *range_details(row), *limit_details(found, manifest, SEARCHED))
+    details = (*lag_details(found, SEARCHED), *range_details(row), *limit_details(found, manifest, SEARCHED))
     row = replace(row, details=details, reasons=limit_reasons(found))
     notes = (
         *limit_notes(found, row, manifest),
@@ -129,7 +129,7 @@ def estimated_topic(
         found = maxima(with_options(searches)[row.condition], manifest.protocols)
         second = second_estimates(found, ESTIMATED) if index in (position, len(rows) - 1) else []
         by_cpu_time |= bool(second)
-        rows[index] = replace(row, details=(*lag_details(found), *second))
+        rows[index] = replace(row, details=(*lag_details(found, ESTIMATED), *second))
     found = maxima(with_options(searches)[deciding.condition], manifest.protocols)
     limits = (*range_details(deciding), *limit_details(found, manifest, ESTIMATED, is_brief=True))
     rows[position] = replace(deciding, details=(*rows[position].details, *limits), reasons=limit_reasons(found))
@@ -226,7 +226,7 @@ def _with_doubts(
 ) -> dict[str, Estimate]:
     """Widen the ranges of protocols that do less than their rivals, or whose costs are modelled in another way."""
     cells = _doubted(cells, dict.fromkeys(early), "writes are answered before they are durable", low=0)
-    cells = _doubted(cells, batch_alone, "batching is on by default, unlike for a rival", low=0)
+    cells = _doubted(cells, batch_alone, BATCHES_ALONE, low=0)
     for why, unlike in (("reads may be stale", stale), ("real code runs, not a model", manifest.code.hosts)):
         cells = _doubted(cells, dict.fromkeys(unlike, cells.keys() - unlike), why, low=0, high=math.inf)
     return cells

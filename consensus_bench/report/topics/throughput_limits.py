@@ -15,7 +15,7 @@ from consensus_bench.report.ranking import gap, verdict
 from consensus_bench.report.topics.maxima import CPU_MISMATCH, Maximum
 
 type _Maxima = Mapping[str, Maximum]
-LAGS: Final = "a replica falls ever further behind"
+KEEP_UP: Final = "keep_up_ops"
 _KB: Final = 1024
 _COSTS: Final = {
     "messages_per_op": ("messages per {operation} there", "", 1),
@@ -47,10 +47,11 @@ def range_details(row: Row) -> Iterator[Row]:
         yield Row(condition=row.condition, label="plausible range", measures=ends, cells=cells, form="range")
 
 
-def lag_details(found: _Maxima) -> list[Facts]:
-    """Mark the maxima that a protocol reaches only by leaving a replica behind."""
-    cells = {name: "yes" for name, each in found.items() if each.lags}
-    return [Facts(LAGS, cells)] if cells else []
+def lag_details(found: _Maxima, rate: Measure) -> list[Row]:
+    """Give the load at which all replicas keep up, for each maximum that leaves one behind."""
+    measure = replace(rate, key=KEEP_UP, better="", words={0: "no load"})
+    lagging = {name: each for name, each in found.items() if not math.isnan(each.keep_up_ops)}
+    return [_detail(lagging, "all replicas keep up at", measure, lambda each: each.keep_up_ops)] if lagging else []
 
 
 def second_estimates(found: _Maxima, rate: Measure) -> list[Row]:
@@ -135,7 +136,6 @@ def _costs(found: _Maxima, operation: str) -> Iterator[Row]:
 
 def _other_loads(found: _Maxima, manifest: Manifest, rate: Measure) -> Iterator[Row]:
     load = replace(rate, better="", words={0: "no load"})
-    yield _detail(found, "all replicas keep up at", replace(load, key="keep_up_ops"), lambda each: each.keep_up_ops)
     paced = replace(load, key="paced_ops")
     yield _detail(found, "with evenly spaced requests", paced, lambda each: each.paced_ops)
     if manifest.scenario.slo:

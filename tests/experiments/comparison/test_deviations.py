@@ -107,7 +107,7 @@ REPORTED = {
 """Each change, and by setting what is measured without it."""
 NOT_IN_SETTINGS = {
     "name", "table", "precision", "load_duration", "conflict_duration", "sweep_warmup", "sweep_seeds",
-    "min_distance_km", "jobs", "out", "limits", "workload", "given", "least_samples", "most_seeds",
+    "min_distance_km", "jobs", "out", "limits", "workload", "given", "least_samples", "most_seeds", "saturated_presets",
 }  # fmt: skip
 """They select, time or name the runs, or only affect how a file is read."""
 OF_TRACES = {"workload.name", "workload.layout"}

@@ -86,13 +86,30 @@ def test_a_row_is_its_command_with_the_held_settings(vary, flags):
     [
         ({"vary": {"replicas": [3, 5]}}, FIVE),
         ({"vary": {"replicas": [3, 5]}, "client_sites": "Tokyo"}, ["ap-northeast-1"]),
-        ({"vary": {"sites": [FIVE[:3], [*FIVE[:2], FIVE[3]]]}}, FIVE[:4]),
+        ({"vary": {"sites": [FIVE[:3], [*FIVE[:3], FIVE[4]]]}}, [*FIVE[:3], FIVE[4]]),
         ({"vary": {"witnesses": ["Oregon", "none"]}}, FIVE),
         ({"vary": {"replicas": [3, 4]}, "sites": FIVE[:3]}, [ZONES[0], *FIVE[1:3], ZONES[1]]),
     ],
 )
 def test_all_rows_get_the_users_of_all_clusters(kind, given, sites):
     assert users(kind=kind, **given) == [sites] * 2
+
+
+EUROPE = ["eu-central-1", "eu-west-2", "eu-west-3"]
+AMERICA = ["us-east-1", "us-east-2", "us-west-2"]
+
+
+@pytest.mark.parametrize("load", [{}, {"clients": 2}, {"kind": "failover"}, {"kind": "throughput"}])
+@pytest.mark.parametrize("other", [AMERICA, [*EUROPE[:2], "us-east-1"]])
+def test_rows_keep_their_own_users_unless_one_has_them_all_or_they_are_named(other, load):
+    assert users(vary={"sites": [EUROPE, other]}, **load) == [EUROPE, other]
+    assert users(vary={"sites": [EUROPE, other]}, client_sites=AMERICA, **load) == [AMERICA] * 2
+    assert users(vary={"sites": [EUROPE, EUROPE + AMERICA, other]}, **load) == [EUROPE + AMERICA] * 3
+
+
+def test_the_clusters_of_each_continent_share_its_users():
+    europe, america = [*EUROPE, "eu-west-1"], [*AMERICA, "us-west-1"]
+    assert users(vary={"sites": [europe, america], "replicas": [3, 4]}) == [europe, europe, america, america]
 
 
 def test_a_varied_share_divides_the_same_users():

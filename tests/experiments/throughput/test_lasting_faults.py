@@ -116,7 +116,7 @@ def test_no_load_is_probed_without_a_majority() -> None:
 @pytest.mark.slow
 def test_a_slow_replica_that_nobody_needs_only_falls_behind() -> None:
     search = planned(faults=["slow-cpu:us-west-2@0"], client_sites=NEARBY[:1], options=QUIET)
-    found = searched(search, checks_lag=True)
+    found = searched(search)
     # The slow replica acknowledges 10 writes/s, which takes a tenth of the leader's CPU.
     assert (found.capacity.replica, found.capacity.ops) == (0, pytest.approx(45, rel=0.1))
     assert found.keep_up_ops == pytest.approx(10, rel=0.3)

@@ -85,7 +85,7 @@ def test_each_variant_of_a_comparison_finds_the_limit(name, golden, tmp_path):
 def test_a_search_finds_the_limit(name, golden, tmp_path):
     changes, model, expected = SEARCHES[name]
     [search] = searches(prepare(make_throughput(ROUND | changes)))
-    text = record([Findings(replace(search, checks_lag=True), model)], tmp_path)
+    text = record([Findings(search, model)], tmp_path)
     [row] = read_csv(tmp_path / "capacity.csv")
     assert {column: float(row[column]) for column in expected} == pytest.approx(expected, rel=0.025)
     golden(f"searches/{name}.txt", f"weight={search.weight:.6g}\n{text}")
@@ -98,7 +98,7 @@ def test_the_load_at_which_all_keep_up_is_below_the_maximum():
         return replace(result, numbers=replace(result.numbers, backlog=backlog))
 
     [search] = searches(prepare(make_throughput(ROUND | {"load_rates": []})))
-    found = Findings(replace(search, checks_lag=True), hides_its_backlog)
+    found = Findings(search, hides_its_backlog)
     assert found.capacity.ops == pytest.approx(6250) and 6250 / 1.1 < found.keep_up_ops <= 6250
 
 
@@ -110,7 +110,7 @@ def test_nobody_keeps_up_behind_a_full_link_although_the_lag_shows_later(link):
         return replace(result, numbers=replace(result.numbers, usage=usage))
 
     [search] = searches(prepare(make_throughput(ROUND | {"load_rates": []})))
-    assert 1750 < Findings(replace(search, checks_lag=True), with_narrow_link).keep_up_ops < 2000
+    assert 1750 < Findings(search, with_narrow_link).keep_up_ops < 2000
 
 
 @pytest.mark.usefixtures("unedited_checkout")

@@ -310,9 +310,9 @@ def test_the_loads_beside_a_maximum_are_not_ranked():
     topic = searched(search("raft", 600, **columns), scenario={"slo": {"p99_ms": 250}})
     rows = [each for each in topic.rows[0].details if not isinstance(each, Facts)]
     printed = [text for row in rows for text in texts(row, "raft")]
-    assert printed == ["400 ops/s", "800 ops/s", "1,000 µs", "60 %", "no load", "700 ops/s"]
+    assert printed == ["no load", "400 ops/s", "800 ops/s", "1,000 µs", "60 %", "700 ops/s"]
     assert not any(measure.better for row in rows for measure in row.measures)
-    assert (topic.metric, topic.rows[0].condition, rows[0].condition) == ("throughput", "configured", "configured")
+    assert (topic.metric, topic.rows[0].condition, rows[1].condition) == ("throughput", "configured", "configured")
     assert ("target" in topic.rows[0].label, values(topic.rows, "raft")["low_ops"], topic.notes) == (True, 400, ())
 
 
@@ -322,13 +322,13 @@ def test_a_maximum_summarises_what_its_seeds_recorded():
         search("raft", 110, seed=2, cpu_us_per_op=30, busiest_cpu_us_per_op=6, keep_up_ops=70, all_up_to_date=0),
     ]
     [found] = maxima(pd.DataFrame(seeds), ["raft"]).values()
-    assert (found.cpu_us, found.busiest_cpu_us, found.keep_up_ops, found.lags) == (20, 5, 70, True)
+    assert (found.cpu_us, found.busiest_cpu_us, found.keep_up_ops) == (20, 5, 70)
     assert (found.batches, found.has_assumed_cost, found.by_cpu_ops) == (True, False, 100)
     assert (found.site, found.unserved_cause, found.estimate.by_seed) == ("", "", {1: 90, 2: 110})
 
     [bare] = maxima(pd.DataFrame([{"protocol": "raft", "max_throughput_ops": 5}]), ["raft"]).values()
     assert (span(bare.estimate), bare.variant, bare.resource, bare.batch_size) == ((5, 5, 5), "", "", None)
-    assert (bare.lags, bare.batches, bare.has_assumed_cost, bare.keep_up_ops) == (False, False, False, about(math.nan))
+    assert (bare.batches, bare.has_assumed_cost, bare.keep_up_ops) == (False, False, about(math.nan))
 
 
 @pytest.mark.parametrize(
@@ -407,12 +407,12 @@ def test_a_users_own_batching_options_decide(options, own, expected):
 
 
 def test_a_maximum_that_leaves_a_replica_behind_is_marked_in_its_own_row():
-    lagging = search("raft", 48, "batched", all_up_to_date=0)
+    lagging = search("raft", 48, "batched", all_up_to_date=0, keep_up_ops=33)
     rows = [search("raft", 14, "unbatched", all_up_to_date=1), lagging, *variants("epaxos", unbatched=14, batched=40)]
     for topic in (estimated(*rows), searched(search("epaxos", 40), lagging)):
         lines = topic_table(topic).rows
-        marked = [at for at, line in enumerate(lines) if "yes" in line]
-        assert [lines[at - 1][lines[at].index("yes")] for at in marked] == ["48"]
+        marked = [at for at, line in enumerate(lines) if "33" in line]
+        assert [lines[at - 1][lines[at].index("33")] for at in marked] == ["48"]
 
 
 def test_each_set_of_options_has_a_row_and_a_plain_search_stands_in_for_a_thrifty_one():

@@ -1,12 +1,15 @@
 """Draws a chart on a user's axes, which may already show another run."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+import re
+from collections.abc import Callable, Mapping, Sequence
 from itertools import cycle
 from typing import Any
 
+import msgspec
+
 from consensus_bench.contract import ConfigError, did_you_mean
 from consensus_bench.report.common.drawing.colours import COLOURS, Looks, recoloured
+from consensus_bench.report.common.drawing.run_labels import Origin, differences
 from consensus_bench.report.common.drawing.style import legend_options
 from consensus_bench.report.formatting import NAMES, display_name, renamed
 from consensus_bench.scenario.flag_values import names
@@ -48,18 +51,68 @@ def check_style(colours: Mapping[str, str], labels: Mapping[str, str], known: Se
             _check_name(argument, name, known)
 
 
-@contextmanager
-def styled(
-    axes: Any, shown: Sequence[str], colours: Mapping[str, str], labels: Mapping[str, str], suffix: str
-) -> Iterator[None]:
-    """Apply a user's colours and labels. Without them, ``shown`` protocols still differ from those on any ``axes``."""
-    other_labels, other_colours = _distinct_looks(axes, shown, suffix) if axes else ({}, {})
-    with renamed({**other_labels, **labels}), recoloured({**other_colours, **colours}):
-        yield
+class _Chart(msgspec.Struct):
+    """A run that has been drawn on a user's axes."""
+
+    origin: Origin
+    names: dict[str, str]
+    """The current label of each protocol that the user has not labelled."""
+    artists: list[Any] = []
+    """Those with an entry in the legend."""
+
+    def rename(self, suffix: str) -> None:
+        """Let ``suffix`` follow the name of each protocol."""
+        new = {old: _suffixed(protocol, suffix) for protocol, old in self.names.items()}
+        pattern = "|".join(map(re.escape, sorted(new, key=len, reverse=True)))
+        for artist in self.artists if new else ():
+            artist.set_label(re.sub(pattern, lambda old: new[old[0]], artist.get_label(), count=1))
+        self.names = {protocol: new[old] for protocol, old in self.names.items()}
 
 
-def _distinct_looks(axes: Any, protocols: Sequence[str], suffix: str) -> tuple[dict[str, str], dict[str, str]]:
-    """Return labels and colours for those ``protocols`` that would look like a line that ``axes`` already has."""
+def _suffixed(protocol: str, suffix: str) -> str:
+    return f"{display_name(protocol)} ({suffix})" if suffix else display_name(protocol)
+
+
+def _charts_on(axes: Any) -> list[_Chart]:
+    """Return the runs that are still on ``axes``. They are kept in the axes, and so live as long."""
+    shown = axes.get_legend_handles_labels()[0]
+    charts: list[_Chart] = vars(axes).setdefault("_consensus_bench_charts", [])
+    charts[:] = [chart for chart in charts if any(artist in shown for artist in chart.artists)]
+    return charts
+
+
+def draw_styled(
+    draw: Callable[[], Any],
+    axes: Any,
+    origin: Origin,
+    shown: Sequence[str],
+    colours: Mapping[str, str],
+    labels: Mapping[str, str],
+) -> Any:
+    """Call ``draw`` with a user's colours and labels, and return its axes.
+
+    Without them, the ``shown`` protocols still differ from those that ``axes`` has, in colour and by their settings.
+    """
+    earlier = _charts_on(axes) if axes else []
+    *suffixes, suffix = differences([*(chart.origin for chart in earlier), origin])
+    for chart, text in zip(earlier, suffixes, strict=True):
+        chart.rename(text)
+    names = {protocol: _suffixed(protocol, suffix) for protocol in shown if protocol not in labels}
+    if {*names.values()} & {name for chart in earlier for name in chart.names.values()}:
+        suffix = ", ".join(filter(None, [suffix, origin.folder.name]))
+        names = {protocol: _suffixed(protocol, suffix) for protocol in names}
+
+    before = axes.get_legend_handles_labels()[0] if axes else []
+    free = _free_colours(axes, shown) if axes else {}
+    with renamed({**names, **labels}), recoloured({**free, **colours}):
+        axes = draw()
+    added = [artist for artist in axes.get_legend_handles_labels()[0] if artist not in before]
+    _charts_on(axes).append(_Chart(origin, names, added))
+    return axes
+
+
+def _free_colours(axes: Any, protocols: Sequence[str]) -> dict[str, str]:
+    """Return colours for those ``protocols`` that would look like a line that ``axes`` already has."""
     from matplotlib.colors import to_hex
 
     legend = axes.get_legend_handles_labels()[1]
@@ -69,8 +122,7 @@ def _distinct_looks(axes: Any, protocols: Sequence[str], suffix: str) -> tuple[d
     taken = {to_hex(line.get_color()).upper() for line in axes.lines}
     alike = [protocol for protocol in protocols if protocol in repeated or usual[protocol] in taken]
     free = [colour for colour in COLOURS if colour not in (*taken, *usual.values())]
-    labels = {protocol: f"{display_name(protocol)} ({suffix})" for protocol in repeated}
-    return labels, dict(zip(alike, free, strict=False))
+    return dict(zip(alike, free, strict=False))
 
 
 def draw_with_legend(axes: Any, draw: Callable[[Any], object]) -> None:

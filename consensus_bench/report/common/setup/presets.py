@@ -1,12 +1,16 @@
 """Says when a preset ran with the options that it needs under load, and when it saturated without them."""
 
 from collections.abc import Collection, Iterator
+from typing import Final
 
+from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import split_entry
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.formatting import display_name
-from consensus_bench.report.notes import Note, as_notes
+from consensus_bench.report.notes import Note, as_notes, condition
 from consensus_bench.scenario.option_defaults import imitates_system, options_under_load
+
+BATCHES_ALONE: Final = "batching is on by default, unlike for a rival"
 
 
 def system_presets(manifest: Manifest) -> dict[str, str]:
@@ -30,9 +34,23 @@ def batching_alone(manifest: Manifest, batched: Collection[str], rivals: Collect
     return dict.fromkeys(chosen, unbatched) if unbatched else {}
 
 
+def unbatched_rivals(manifest: Manifest, protocol: str) -> list[str]:
+    """If ``protocol`` batches only because the load saturates it, return the protocols that had to do without."""
+    if protocol not in _saturated_presets(manifest):
+        return []
+    return [name for name in manifest.protocols if option_value(manifest.options_of(name), "batch_size", 1) <= 1]
+
+
+def _saturated_presets(manifest: Manifest) -> list[str]:
+    return [*manifest.settings.get("saturated_presets", ())]
+
+
 def saturated_without(manifest: Manifest, saturated: Collection[str]) -> Iterator[str]:
-    """Name the options that the ``saturated`` protocols lacked in a run that is no search."""
-    for label, option in _left_to_preset(manifest, saturated):
+    """Name the options that presets got for the load, and those that other ``saturated`` ones lacked."""
+    helped = _saturated_presets(manifest)
+    for label, option in _left_to_preset(manifest, helped):
+        yield condition(f"{display_name(label)} runs with {option}, because the real system batches at such a load.")
+    for label, option in _left_to_preset(manifest, {*saturated} - {*helped}):
         fact = f"{display_name(label)} is saturated, but the real system would batch."
         yield Note(fact, f"add --set {label}.{option}.")
 
