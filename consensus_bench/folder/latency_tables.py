@@ -104,7 +104,10 @@ CONFLICT: Final = (
 )  # fmt: skip
 PER_COMMIT: Final = ("messages_per_commit", "bytes_per_commit", "fsyncs_per_commit", "leader_messages_per_commit")
 COSTS: Final = ("protocol", "seed", "commits", *PER_COMMIT)
-OF_REPLICA: Final = ("cpu", "network_card", "disk", "lag_commands", "falls_behind", "groups_led", "groups_hosted")
+OF_REPLICA: Final = (
+    "cpu", "network_card", "disk", "lag_commands", "falls_behind", "groups_led", "groups_hosted",
+    "catch_up_ms", "caught_up", "copies", "complete_copies",
+)  # fmt: skip
 RESOURCES: Final = ("protocol", "seed", "replica", "site", *OF_REPLICA, *BUSIEST[1:])
 BOUNDS: Final = ("protocol", "site", "metric", "bound_ms", "floor_ms")
 COUNTING_FLOOR: Final = "counting_floor_ms"
@@ -416,7 +419,9 @@ def replica_cells(numbers: Numbers, replica: int) -> Row:
     lag = numbers.lags[replica] if numbers.lags else None
     lag_cells = (lag.commands, int(lag.grows)) if lag else (None, None)
     utilizations = (_capped(usage.cpu), _capped(usage.network_card), _capped(usage.disk))
-    return (*utilizations, *lag_cells, usage.groups_led, usage.groups_hosted)
+    own = numbers.catch_ups.get(replica)
+    catch_up_cells = (own.ms, int(own.is_complete), own.copies, own.complete_copies) if own else (None,) * 4
+    return (*utilizations, *lag_cells, usage.groups_led, usage.groups_hosted, *catch_up_cells)
 
 
 def _bounds(setup: Setup) -> Csv:

@@ -17,9 +17,10 @@ import msgspec
 from consensus_bench.contract import NOOP, Command, ConfigError, PropertyViolated, user_code
 from consensus_bench.contract.errors import HostError
 from consensus_bench.contract.text import explain
+from consensus_bench.measure.catch_up import CatchUp, CatchUpWatcher, has_return
 from consensus_bench.measure.metrics.backlog import backlog
 from consensus_bench.measure.metrics.by_kind import latencies_by_kind
-from consensus_bench.measure.metrics.lag import lags
+from consensus_bench.measure.metrics.lag import Lag, lags
 from consensus_bench.measure.metrics.latency import METRICS, with_stalls
 from consensus_bench.measure.metrics.staleness import with_staleness
 from consensus_bench.measure.metrics.weighted import weighted_in_run
@@ -89,14 +90,30 @@ def measure(run: Run, stop: Callable[[], bool] = bool) -> Outcome:
     if run.lead_in:
         world.env.spawn(lead_into_load(world, run.lead_in))
     tapered = TaperedCounters(world) if run.fits_usage else None
+    watcher = CatchUpWatcher(world, run.settings.faults) if run.purpose == "main" and run.settings.faults else None
     outcome = run_and_check(world, stop)
 
     numbers = outcome.numbers and _for_run(run, outcome.numbers, world, outcome.operations)
+    if numbers:
+        numbers = _with_copies(numbers, world, watcher.by_replica() if watcher else {})
     if numbers and tapered:
         numbers = msgspec.structs.replace(numbers, usage=usage_without_stragglers(world, tapered.growth()))
     outcome = msgspec.structs.replace(outcome, numbers=numbers)
     world.release()
     return allowing_unanswered(outcome) if run.purpose == "capacity" else outcome
+
+
+def _with_copies(numbers: Numbers, world: World, catch_ups: dict[int, CatchUp]) -> Numbers:
+    """A replica that is copying the state after a fault does not fall behind. One that needs a copy otherwise does."""
+    settings = world.settings
+    has_returns = any(map(has_return, settings.faults)) or settings.nemesis or settings.processes
+    found = [*numbers.lags]
+    for me, lag in enumerate(numbers.lags):
+        if me in catch_ups and catch_ups[me].copies and not catch_ups[me].is_complete:
+            found[me] = Lag(lag.commands, grows=False)
+        elif not has_returns and any(each.started[me] for each in world.all_transfers()):
+            found[me] = Lag(lag.commands, grows=True)
+    return msgspec.structs.replace(numbers, lags=found, catch_ups=catch_ups)
 
 
 def started(build: Callable[[], World]) -> World | Outcome:

@@ -66,6 +66,8 @@ class Numbers(msgspec.Struct, frozen=True):
     """If no election was reported and no fault injected, the replicas that consider themselves leader at the end."""
     retried: int = 0
     """How many measured operations their clients sent again."""
+    catch_ups: dict[int, CatchUp] = {}
+    """By replica that returned from a fault, or joined. Only the simulator's main runs have them."""
 
 
 class FaultImpact(msgspec.Struct, frozen=True):
@@ -124,6 +126,8 @@ class FaultImpact(msgspec.Struct, frozen=True):
     """Whether requests queued for a second at a replica that had no fault at the time."""
     key_waits_ms: dict[str, float] = {}
     """By client site, the longest wait for a key that awaited a recovery, or 0."""
+    leaves_copy: bool = False
+    """Whether the trial did not wait for the end of a copy of the state, so that its ``catch_up`` has no time."""
 
 
 class Outcome(msgspec.Struct, frozen=True):

@@ -14,15 +14,17 @@ from msgspec.structs import replace
 from consensus_bench.contract import ConfigError
 from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import has_groups
+from consensus_bench.measure.copy_time import Copying
 from consensus_bench.measure.limits import Limit, parse_limits, samples_for
 from consensus_bench.measure.metrics.by_kind import split_kind
 from consensus_bench.measure.metrics.by_site import METRICS_BY_SITE, SAMPLES_PER_RUN
 from consensus_bench.measure.metrics.staleness import STALENESS_METRICS
-from consensus_bench.measure.rates import expected_site_rates, leader_capacity, longest_round_s
+from consensus_bench.measure.rates import expected_rate, expected_site_rates, leader_capacity, longest_round_s
 from consensus_bench.scenario.resolve import Outline
 from consensus_bench.scenario.scenario import DEFAULT_SEEDS, MAX_DURATION_S, Scenario, site_loads
 from consensus_bench.simulation.faults.kinds import Partition, StallingDisk
 from consensus_bench.simulation.faults.parsing import parse_faults
+from consensus_bench.simulation.faults.site_names import resolve_site_names
 
 SAMPLES: Final = 1_100
 """A p99 needs 1,000 operations of each kind, from all seeds together. The rest is a margin for random arrivals."""
@@ -34,6 +36,8 @@ _MOST_SEEDS: Final = 100
 """Unless a limit needs them, samples are worth no more operations, no longer runs and no more seeds than these."""
 _LIMIT_FACTOR: Final = 10
 """For a limit, they are worth this many times the operations and seeds."""
+_MOST_FOR_COPY: Final = 1_000_000
+"""The operations that a run may spend on waiting for a copy of the state. It keeps them all in memory."""
 
 _ROUNDS: Final = 100
 """A queue, and so a tail, builds up over rounds and not over operations."""
@@ -67,11 +71,25 @@ def chosen_lengths(
         lengths: dict[str, Any] = _trial_lengths(scenario, given, outline)
     elif scenario.command != Scenario.command:
         return {}
-    elif outline.workload_of(scenario).rate:
-        lengths = _open_loop_lengths(scenario, given, outline, for_limits)
     else:
-        lengths = _closed_loop_lengths(scenario, given, outline, for_limits)
+        lengths = {"duration": scenario.duration if "duration" in given else _past_copies_s(scenario, outline)}
+        choose = _open_loop_lengths if outline.workload_of(scenario).rate else _closed_loop_lengths
+        lengths |= choose(replace(scenario, **lengths), given, outline, for_limits)
     return {key: value for key, value in lengths.items() if key not in given and value != getattr(scenario, key)}
+
+
+def _past_copies_s(scenario: Scenario, outline: Outline) -> float:
+    """Add the time for a copy of the state to the duration, for all protocols alike, unless that is unaffordable."""
+    workload = outline.workload_of(scenario)
+    if not (scenario.faults and scenario.state_size) or workload.keys == "trace":
+        return scenario.duration
+    rate = expected_rate(outline.geography, outline.profile, workload)
+    copying = Copying(outline.sites, outline.geography, outline.profile, workload, rate, scenario.state_size)
+    faults = resolve_site_names(scenario.faults, outline.cluster.selected)
+    copy_s = max(copying.catch_up_s(fault, options) for fault in faults for options in outline.options())
+    if rate * copy_s > _MOST_FOR_COPY or scenario.duration + copy_s > MAX_DURATION_S:
+        return scenario.duration
+    return scenario.duration + math.floor(copy_s)
 
 
 def _is_fixed(scenario: Scenario, given: Mapping[str, Any]) -> bool:

@@ -7,7 +7,7 @@ from checking_helpers import slow_except
 from msgspec.structs import replace
 
 from consensus_bench.experiments.failover.trial import trials
-from consensus_bench.measure import catch_up
+from consensus_bench.measure import prolonging
 from consensus_bench.measure.execution import run_and_check
 from consensus_bench.measure.run import Stopped
 from consensus_bench.measure.trial import as_prolonged, run_trial, world_of
@@ -54,7 +54,7 @@ def test_a_short_backlog_takes_a_few_round_trips_and_does_not_prolong_the_trial(
 
 
 def test_a_replica_that_missed_nothing_needs_no_time():
-    assert impact("clock-skew:Dublin@1.5+2").catch_up == (0, True)
+    assert impact("clock-skew:Dublin@1.5+2").catch_up[:2] == (0, True)
 
 
 @pytest.mark.slow
@@ -83,14 +83,14 @@ def test_a_replica_that_stores_new_commands_before_it_can_execute_them_is_not_gi
 @pytest.mark.parametrize("protocol", PROTOCOLS)
 def test_a_replica_never_catches_up_if_the_writes_exceed_its_link(protocol):
     found = impact("crash:Dublin@1.5+2", protocol, rate=15, size=4_000_000)
-    assert found.catch_up == (math.inf, False)
+    assert found.catch_up[:2] == (math.inf, False)
     assert found.duration_s < 60
 
 
 @pytest.mark.parametrize("protocol", slow_except(PROTOCOLS, "raft"))
 def test_a_repair_waits_for_a_second_fault_to_end_but_not_for_ever(protocol):
     lost = "crash:Dublin@2+1,disk=lose"
-    assert impact(lost, protocol, rate=2, background=["crash:Ohio@1.5"]).catch_up == (math.inf, False)
+    assert impact(lost, protocol, rate=2, background=["crash:Ohio@1.5"]).catch_up[:2] == (math.inf, False)
     found = impact(lost, protocol, rate=2, background=["crash:Ohio@1.5+30"])
     assert found.fault_ns / 1e9 + 1 + found.catch_up.ms / 1000 == pytest.approx(33, abs=1.5)
 
@@ -98,10 +98,10 @@ def test_a_repair_waits_for_a_second_fault_to_end_but_not_for_ever(protocol):
 @pytest.mark.parametrize("limit", ["settle", "messages"])
 def test_a_trial_that_ends_first_gives_a_lower_bound(limit, monkeypatch):
     if limit == "messages":
-        monkeypatch.setattr(catch_up, "_MOST_MESSAGES", 1)
+        monkeypatch.setattr(prolonging, "_MOST_MESSAGES", 1)
     found = impact("crash:Dublin@2+1,disk=lose", background=["crash:Ohio@1.5+30"], settle=int(limit != "settle"))
     assert found.duration_s == 6
-    assert found.catch_up == (round(6000 - found.fault_ns / 1e6 - 1000), False)
+    assert found.catch_up[:2] == (round(6000 - found.fault_ns / 1e6 - 1000), False)
 
 
 def test_a_prolonged_trial_is_the_run_with_that_duration():
@@ -133,7 +133,7 @@ def test_a_copy_that_outlasts_the_patience_is_awaited(protocol, workload):
 def test_a_copy_that_starts_again_and_again_never_ends():
     partitions = ["partition:Dublin@5+6,every=12s"]
     found = impact("crash:Dublin@1.5+1,disk=lose", state_size="2GB", background=partitions, duration=13)
-    assert found.catch_up == (math.inf, False)
+    assert found.catch_up[:2] == (math.inf, False)
     assert found.duration_s < 60
 
 
@@ -173,7 +173,7 @@ def test_a_new_member_has_caught_up_once_it_has_joined(background, joins):
     change = "change-members:leader@3,members=Virginia+Ohio+Tokyo"
     outcome = run_trial(planned(change, sites=sites, options={"raft": {"first_members": 3}}, background=background))
     [entry] = [each for each in outcome.numbers.faults if each.kind == "change-members"]
-    ms, is_complete = outcome.impact.catch_up
+    ms, is_complete, *_ = outcome.impact.catch_up
     assert is_complete is joins
     assert ms == pytest.approx((entry.end_ns - entry.start_ns) / 1e6 if joins else math.inf, abs=20, rel=0.02)
 
@@ -182,3 +182,23 @@ def test_a_new_member_has_caught_up_once_it_has_joined(background, joins):
 def test_a_machine_catches_up_in_all_its_groups():
     found = impact("crash:Dublin@1.5+10", "raft+groups", rate=10, size=1_000_000, duration=13)
     assert 100 / LINK_MB_PER_S * 0.7 < found.catch_up.ms / 1000 < 6
+
+
+@pytest.mark.slow
+def test_a_snapshot_loop_never_ends():
+    options = {"raft-hashicorp": {"trailing_entries": 10, "snapshot_interval_ms": 1000}}
+    found = impact("crash:Dublin@1.5+1,disk=lose", "raft-hashicorp", state_size="200MB", options=options)
+    assert found.catch_up == (math.inf, False, 4, 3)
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+@pytest.mark.parametrize(
+    ("protocol", "fault", "copies"),
+    [("raft-etcd", "crash:Dublin@2+30", 1), ("raft-hashicorp", "crash:Dublin@2+1,disk=lose", 4)],
+)
+def test_the_presets_with_4_gb_and_500_writes_per_second(protocol, fault, copies):
+    """etcd sends its database after a reboot of 30 s. Consul's copy is outdated whenever it arrives."""
+    found = impact(fault, protocol, rate=500, state_size="4GB", duration=35).catch_up
+    expected_s = 4 * 2**30 / 1e6 / LINK_MB_PER_S if copies == 1 else math.inf
+    assert (found.ms / 1000, found.copies) == (pytest.approx(expected_s, rel=0.05), copies)

@@ -103,7 +103,8 @@ def _of_all_sites(
     cells: dict[str, Any] = {"fast_share": numbers.fast_share, "commits": numbers.commits}
     cells.update(zip(BUSIEST, busiest_resource([*replicas], numbers.usage), strict=True))
     for name in OF_REPLICA:
-        cells[name] = max((own[name] for own in replicas.values() if own[name] is not None), default=None)
+        worst = min if name == "caught_up" else max
+        cells[name] = worst((own[name] for own in replicas.values() if own[name] is not None), default=None)
 
     if has_populations(run):
         cells.update(populations([(operations, window_of(run.settings))], run.shares))

@@ -25,6 +25,8 @@ def latency_runs(run: ComparisonFolder) -> LatencyRuns:
     rows[BELOW_BOUND_COLUMN] = rows["protocol"].isin(too_fast(run))
     rows["leader_changes"] = rows["protocol"].map(scorecard_column(run, "leader_changes"))
     rows["falls_behind"] = _falls_behind(run, rows)
+    if "caught_up" in run.resources:
+        rows = rows.join(_slowest_returns(run), on="protocol")
     if len(run.faults):
         rows["injected_faults"] = _injected_faults(run, rows)
     if has_several_groups(run.recorded):
@@ -42,6 +44,12 @@ def _falls_behind(run: ComparisonFolder, rows: Frame) -> list[bool]:
     replicas = run.resources.reindex(columns=["protocol", "site", "falls_behind"]).query("falls_behind == 1")
     behind = {*zip(replicas["protocol"], replicas["site"], strict=True)}
     return [key in behind for key in zip(rows["protocol"], rows["site"], strict=True)]
+
+
+def _slowest_returns(run: ComparisonFolder) -> Frame:
+    """Return the worst values of any seed and replica, by protocol."""
+    worst = {"catch_up_ms": "max", "caught_up": "min", "copies": "max", "complete_copies": "max"}
+    return run.resources.groupby("protocol").agg(worst).astype(float)
 
 
 def _injected_faults(run: ComparisonFolder, rows: Frame) -> list[str]:

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from consensus_bench.folder.failover import CATCH_UP, TRIAL_COLUMNS
 from consensus_bench.measure.metrics.election_spread import SHARE_RESOLUTION, election_spread_ms, share_after_elections
 from consensus_bench.measure.metrics.intervals import interval
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY, OUTAGE_MS, has_sparse_requests
@@ -13,6 +14,7 @@ from consensus_bench.report.common.outcomes.impact import downtime
 from consensus_bench.report.estimates import exact
 from consensus_bench.report.formatting import mean_count
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row
+from consensus_bench.report.topics.catch_up import NOTABLE_MS
 from consensus_bench.report.topics.latency_doubts import FEW_ELECTIONS, fairness_doubts, rests_on_few_elections
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 
@@ -60,7 +62,7 @@ def availability_row(runs: LatencyRuns, site: str = ALL_SITES, *, has_details: b
         measures=(replace(IN_TIME, noun=f"share of {label}"),),
         cells={name: (_availability(runs, name, site),) for name in runs.protocols},
         site=site,
-        details=(*_outages(runs), *_counts(runs)) if has_details and site == ALL_SITES else (),
+        details=(*_outages(runs), *_catch_up(runs), *_counts(runs)) if has_details and site == ALL_SITES else (),
     )
 
 
@@ -144,6 +146,19 @@ def _outage_row(runs: LatencyRuns, key: str, label: str, longest_ms: Mapping[str
         cells[name] = (Estimate(ms, is_least=is_open),)
     words = {math.inf: "no recovery"} if _has_faults(runs) else _OUTAGE.words
     return Row(condition=AVAILABILITY, label=label, measures=(replace(_OUTAGE, key=key, words=words),), cells=cells)
+
+
+def _catch_up(runs: LatencyRuns) -> Iterator[Row]:
+    """Yield the longest time of a replica that returned, if it is notable under some protocol."""
+    cells = {}
+    for name in runs.protocols:
+        ms = runs.most(name, CATCH_UP)
+        if not math.isnan(ms):
+            is_cut_short = runs.value(name, "caught_up", combine=min) == 0 and ms < math.inf
+            cells[name] = (Estimate(ms, is_least=is_cut_short),)
+    if any(each.value >= NOTABLE_MS for (each,) in cells.values()):
+        measure = replace(_OUTAGE, key=CATCH_UP, name="time to catch up", words={math.inf: "never"})
+        yield Row(condition=AVAILABILITY, label=TRIAL_COLUMNS[CATCH_UP].label, measures=(measure,), cells=cells)
 
 
 def _counts(runs: LatencyRuns) -> Iterator[Row]:

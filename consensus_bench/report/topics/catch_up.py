@@ -11,7 +11,7 @@ from consensus_bench.report.model import Row
 from consensus_bench.report.topics.fault_trials import FaultTrials, by_protocol
 from consensus_bench.report.topics.outage_times import MAIN, times_row
 
-_NOTABLE_MS: Final = 1000
+NOTABLE_MS: Final = 1000
 
 
 def catch_up_row(trials: FaultTrials, statistics: Sequence[str] = ("p50", "max")) -> Row:
@@ -38,4 +38,4 @@ def catch_up_row(trials: FaultTrials, statistics: Sequence[str] = ("p50", "max")
 
 def is_notable(trials: FaultTrials) -> bool:
     """Whether a replica took long in some trial, or did not catch up. Otherwise a first screen omits the time."""
-    return bool((trials.whole[CATCH_UP].ge(_NOTABLE_MS) | trials.whole["caught_up"].eq(0)).any())
+    return bool((trials.whole[CATCH_UP].ge(NOTABLE_MS) | trials.whole["caught_up"].eq(0)).any())

@@ -26,6 +26,7 @@ from consensus_bench.report.formatting import display_names
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
+from consensus_bench.report.topics.copies import copy_notes
 from consensus_bench.report.topics.fault_trials import FaultTrials, by_protocol
 from consensus_bench.report.topics.outage_times import surviving_row
 from consensus_bench.report.topics.real_code import failover_caveats, imdea_caveats, leader_disk_caveats
@@ -49,6 +50,7 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
     yield from write_notes(trials.timed_by_writes, manifest)
     yield from setting_notes(manifest, {name: ms for name, ms in medians.items() if stalls_ms.get(name) == 0})
     yield from _waits(trials)
+    yield from copy_notes(trials.whole, manifest)
     if trials.fault.duration and trials.whole["latency_rise_ms"].count():
         yield f"Meanwhile: from the fault until {AFTERMATH_S} s after its end and its outages, or until the catch-up."
     if trials.whole["end_state"].eq("unsettled").any():

@@ -15,6 +15,7 @@ from consensus_bench.report.model import Row
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.availability import AVAILABILITY, IN_TIME, has_stuck_site
+from consensus_bench.report.topics.copies import copy_notes
 from consensus_bench.report.topics.latency_doubts import (
     LEAST_OPERATIONS,
     TOO_SHORT,
@@ -46,7 +47,7 @@ def unfair_or_missing(runs: LatencyRuns) -> list[Note]:
     if spared := [name for name in runs.protocols if name in runs.spared]:
         pronoun = "them" if spared[1:] else "it"
         notes.append(Note(f"{display_names(spared)} cannot win: a fault did not strike {pronoun}."))
-    return notes
+    return [*notes, *map(Note, copy_notes(runs.rows, runs.manifest))]
 
 
 def operations_flag(manifest: Manifest) -> str:

@@ -8,6 +8,7 @@ from row_values import texts
 
 import consensus_bench
 from consensus_bench.contract import ConfigError
+from consensus_bench.report.ranking import verdict
 from consensus_bench.report.topics.catch_up import catch_up_row
 from consensus_bench.report.topics.downtime import downtime_topic
 from consensus_bench.report.topics.downtime_scores import fault_doubts, fault_scores, values_of
@@ -41,6 +42,13 @@ def test_the_time_is_not_ranked():
     [row] = [row for row in topic.rows if row.measures[0].key == "catch_up_p50_ms"]
     assert row not in topic.deciding_rows
     assert not any(measure.better for measure in row.measures)
+
+
+@pytest.mark.parametrize(("copies", "winners"), [(0, ("atlas",)), (1, ())])
+def test_a_protocol_cannot_win_by_avoiding_a_copy(copies, winners):
+    raft = crashes("raft", [9000] * 9, catch_up_ms=9000, caught_up=1, copies=copies, complete_copies=copies)
+    atlas = crashes("atlas", [1000] * 9, catch_up_ms=300, caught_up=1, copies=0, complete_copies=0)
+    assert verdict(downtime_topic(trials_of(raft, atlas)).deciding_rows).winners == winners
 
 
 def test_an_unfinished_time_is_a_lower_bound_that_passes_no_limit():

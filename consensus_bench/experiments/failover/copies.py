@@ -1,0 +1,75 @@
+"""Which trials wait for a copy of the state. Its time hardly depends on the seed, so most need not simulate it."""
+
+import math
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from consensus_bench.contract import Options
+from consensus_bench.lab.lab import Lab
+from consensus_bench.measure.copy_time import Copying
+from consensus_bench.measure.metrics.intervals import more_seeds
+from consensus_bench.measure.outcome import Finished
+from consensus_bench.measure.run import Run
+from consensus_bench.scenario.resolve import Setup
+from consensus_bench.scenario.run_list import rate_of
+from consensus_bench.simulation.faults.kinds import ChangeMembers, Fault
+
+_WAITING_SEEDS: Final = 3
+_ALIKE: Final = 0.1
+_OPERATIONS_PER_COPY_S: Final = 40
+"""The chunks, heartbeats and polls of one second cost about as much to simulate as this many operations."""
+
+
+def with_copy_planned(setup: Setup, trial: Run, options: Options) -> Run:
+    """Decide whether ``trial`` waits for a copy, and add that to its weight."""
+    if trial.settle_s is None:
+        return trial
+    first_seeds = more_seeds(setup.scenario.seeds, _WAITING_SEEDS)[:_WAITING_SEEDS]
+    has_limit = any("catch_up_" in limit for limit in setup.scenario.limits)
+    if not (trial.seed in first_seeds or has_limit or _may_disturb_later(setup, trial)):
+        return replace(trial, waits_for_copy=False)
+
+    settings = trial.settings
+    rate = rate_of(settings)
+    copying = Copying(setup.sites, setup.geography, setup.profile, settings.workload, rate, settings.state_bytes)
+    copy_s = copying.catch_up_s(settings.faults[0], options, settings.first_leader)
+    if copy_s == math.inf:
+        return trial
+    return replace(trial, weight=trial.weight + (rate + _OPERATIONS_PER_COPY_S) * copy_s)
+
+
+def _may_disturb_later(setup: Setup, trial: Run) -> bool:
+    """Whether the downtime needs the whole copy: a fault may come during it, or the leader leaves after it."""
+    fault, *background = trial.settings.faults
+    leader = trial.settings.first_leader
+    if isinstance(fault, ChangeMembers) and (background or leader is None or setup.sites[leader] not in fault.sites()):
+        return True
+    return any(_may_begin_after(each, trial.settings.duration_s) for each in background)
+
+
+def _may_begin_after(fault: Fault, seconds: float) -> bool:
+    return bool(fault.every or fault.when) or fault.time_ns("at") / 1e9 >= seconds
+
+
+def with_needed_copies(lab: Lab, finished: Finished) -> Finished:
+    """Repeat each trial that left a copy unfinished, with the wait, if the times of those that waited differ."""
+    times_ms: dict[tuple[str, str], list[float]] = {}
+    for trial, outcome in finished:
+        if trial.waits_for_copy and outcome.impact and outcome.impact.catch_up:
+            times_ms.setdefault((trial.protocol, trial.fault), []).append(outcome.impact.catch_up.ms)
+
+    needed = {
+        position: replace(trial, waits_for_copy=True)
+        for position, (trial, outcome) in enumerate(finished)
+        if outcome.impact and outcome.impact.leaves_copy and _differ(times_ms.get((trial.protocol, trial.fault), ()))
+    }
+    if not needed:
+        return finished
+    repeated = {trial.key: (trial, outcome) for trial, outcome in lab.outcomes([*needed.values()], in_order=True)}
+    return [repeated.get(needed[at].key, pair) if at in needed else pair for at, pair in enumerate(finished)]
+
+
+def _differ(times_ms: Sequence[float]) -> bool:
+    return not times_ms or max(times_ms) > (1 + _ALIKE) * min(times_ms)

@@ -1,0 +1,102 @@
+"""Only the trials that need it wait for a copy of the state, and the plan knows their cost."""
+
+import pytest
+from msgspec.structs import replace
+
+import consensus_bench as cb
+from consensus_bench.experiments.failover.copies import with_needed_copies
+from consensus_bench.experiments.failover.trial import trials
+from consensus_bench.measure.catch_up import CatchUp
+from consensus_bench.measure.trial import run_trial
+from consensus_bench.scenario.failover import prepare_failover
+
+LOST = "crash:Dublin@1.5+1,disk=lose"
+BYTES_PER_S = 3370 * 1024 / 0.068
+"""One TCP window per round trip between Virginia and Dublin."""
+SMALL = {
+    "protocols": ["raft"], "sites": ["Virginia", "Ohio", "Dublin"], "leader": "Virginia", "client_sites": ["Virginia"],
+    "workload": {"rate": 5}, "faults": [LOST], "seeds": [1, 2, 3, 4, 5], "at": 1.5, "duration": 6, "settle": 1,
+    "state_size": "300MB",
+}  # fmt: skip
+SPARE = {"sites": ["Virginia", "Ohio", "Dublin", "Tokyo"], "options": {"raft": {"first_members": 3}}}
+
+
+def planned(**changes):
+    return trials(prepare_failover(SMALL | changes))
+
+
+@pytest.mark.parametrize(
+    ("changes", "waiting"),
+    [
+        ({}, 3),
+        ({"seeds": [9, 7, 8, 1, 2]}, 3),
+        ({"background": ["crash:Ohio@3+1"]}, 3),
+        ({"background": ["crash:Ohio@2+1,every=4s"]}, 5),
+        ({"limits": ["catch_up_p50_ms=9000"]}, 5),
+        ({**SPARE, "faults": ["change-members:leader@2,members=Virginia+Ohio+Tokyo"]}, 3),
+        ({**SPARE, "faults": ["change-members:leader@2,members=Dublin+Ohio+Tokyo"]}, 5),
+    ],
+    ids=str,
+)
+def test_the_first_three_seeds_wait_unless_a_verdict_or_a_limit_needs_all(changes, waiting):
+    assert [trial.waits_for_copy for trial in planned(**changes)] == [True] * waiting + [False] * (5 - waiting)
+
+
+def test_a_trial_that_does_not_wait_has_its_usual_length():
+    found = run_trial(planned()[-1]).impact
+    assert (found.duration_s, found.leaves_copy) == (6, True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("changes", [{"state_size": "50MB"}, {"background": ["crash:Ohio@3.9"]}], ids=str)
+def test_any_trial_times_a_short_copy_and_one_on_which_clients_wait(changes):
+    trial = planned(**changes)[-1]
+    found, waited = (run_trial(replace(trial, waits_for_copy=waits)).impact for waits in (False, True))
+    assert found.catch_up.is_complete
+    assert (found.catch_up, found.outages) == (waited.catch_up, waited.outages)
+
+
+def test_the_weight_of_a_waiting_trial_includes_its_copy():
+    first, *_, last = planned(state_size="100GB", workload={"rate": 1000})
+    assert first.weight - last.weight == pytest.approx(1000 * 100 * 2**30 / BYTES_PER_S, rel=0.1)
+
+
+class Repeater:
+    """A lab that records the trials which it is asked for."""
+
+    def __init__(self, outcome):
+        self.outcome = outcome
+        self.seeds = []
+
+    def outcomes(self, runs, in_order):
+        self.seeds += [run.seed for run in runs if run.waits_for_copy]
+        return [(run, self.outcome) for run in runs]
+
+
+@pytest.mark.parametrize(
+    ("times_ms", "repeated"),
+    [((100, 109, 105), []), ((100, 111, 105), [4, 5]), ((100, float("inf"), 100), [4, 5]), ((float("inf"),) * 3, [])],
+)
+def test_further_seeds_wait_if_the_first_three_differ(times_ms, repeated):
+    runs = planned()
+    left = run_trial(runs[-1])
+    waited = [
+        replace(left, impact=replace(left.impact, catch_up=CatchUp(ms, True), leaves_copy=False)) for ms in times_ms
+    ]
+    lab = Repeater(waited[0])
+    found = with_needed_copies(lab, [*zip(runs, [*waited, left, left], strict=True)])
+    assert lab.seeds == repeated
+    assert [trial.seed for trial, outcome in found if not outcome.impact.leaves_copy] == [1, 2, 3, *repeated]
+
+
+@pytest.mark.slow
+def test_the_command_takes_the_time_from_three_trials_and_replays_the_copy(tmp_path):
+    result = cb.failover(
+        protocols=["raft"], sites=SMALL["sites"], leader="Virginia", rate=5, faults=[LOST], state_size="1200MB", runs=5,
+        out=tmp_path, jobs=1,
+    )  # fmt: skip
+    whole = result.trials.query("site == 'ALL'")
+    assert whole["latency_rise_ms"].notna().tolist() == [True] * 3 + [False] * 2
+    times_ms = whole["catch_up_ms"].dropna()
+    assert times_ms.tolist() == pytest.approx([1000 * 1200 * 2**20 / BYTES_PER_S] * 3, rel=0.05)
+    assert cb.view(tmp_path) is not None
