@@ -63,11 +63,11 @@ class Command(Message, frozen=True, gc=False):
     @property
     def write_count(self) -> int:
         """How many of ``keys``, from the first on, the command writes."""
-        return 0 if self.kind == "get" else 1 + len(self.more_keys) - self.only_read
+        return 0 if self.kind == "get" else 1 + max(0, len(self.more_keys) - self.only_read)
 
     @property
     def written_keys(self) -> tuple[Key, ...]:
-        """The keys that the command writes. It is safe, but slower, to order it as if it wrote all its ``keys``."""
+        """The keys that the command writes. A protocol may instead treat all ``keys`` as written throughout."""
         return self.keys[: self.write_count]
 
     @property

@@ -2,6 +2,7 @@
 
 from broken_primaries import FixedPrimary
 from epaxos_mutants import IndexOfFirstKeys, first_key_only
+from msgspec.structs import replace
 from swift_raft_mutants import SwiftRaft
 
 from consensus_bench.contract import Message, ns
@@ -16,6 +17,24 @@ class DropsKeys(Atlas):
 
     def on_request(self, ctx, command):
         super().on_request(ctx, first_key_only(command))
+
+
+class ReadsAtOnce(Atlas):
+    __slots__ = ()
+
+    def on_request(self, ctx, command):
+        if command.kind == "get":
+            ctx.read(command)
+            ctx.answer(command)
+        else:
+            super().on_request(ctx, command)
+
+
+class ReadsWhatItShouldWrite(Atlas):
+    __slots__ = ()
+
+    def on_request(self, ctx, command):
+        super().on_request(ctx, replace(command, only_read=len(command.more_keys)))
 
 
 class FirstKeyAtlas(Atlas):

@@ -69,6 +69,13 @@ def test_explored_commands_conflict_only_with_their_neighbours_and_never_on_both
     assert len({a.key, b.key, c.key}) == 3 and len(set(a.keys)) == keys
 
 
+@pytest.mark.parametrize(("keys", "written"), [(2, None), (2, 1), (3, 2)])
+def test_the_model_checker_catches_a_stale_read_of_several_keys(keys, written):
+    bounds = replace(TWO_KEYS, keys_per_command=keys, written_keys=written, reads=1)
+    assert {len(set(command.keys)) for command in bounds.make_commands()} == {keys}
+    assert explore(f"{first_key.__file__}:ReadsAtOnce", bounds).trace.violation.property == "linearizability"
+
+
 @pytest.mark.parametrize("spec", [
     f"{mutants.__file__}:ConflictsOnFirstKeyOnly", slow(f"{mutants.__file__}:WaitsOnFirstKeyOnly"),
     slow(f"{first_key.__file__}:FirstKeyAtlas"), slow(f"{first_key.__file__}:FirstKeyMencius"),

@@ -40,7 +40,8 @@ def test_probes_have_as_many_keys_as_the_workload_and_share_none_with_it():
 
 @pytest.mark.parametrize(("protocol", "expected"), [
     ("atlas", []), (f"{first_key.__file__}:DropsKeys", [NON_TRIVIALITY]),
-], ids=["atlas", "DropsKeys"])  # fmt: skip
+    (f"{first_key.__file__}:ReadsWhatItShouldWrite", [NON_TRIVIALITY]),
+], ids=["atlas", "DropsKeys", "ReadsWhatItShouldWrite"])  # fmt: skip
 def test_a_protocol_must_keep_the_keys_of_a_trace_whose_commands_differ_in_size(protocol, expected, tmp_path):
     rows = [f"{n},{50 * n},put,{key}" for n in range(20) for key in range(1 + n % 3)]
     (tmp_path / "t.csv").write_text("\n".join(["txn_id,time_ms,op,key", *rows]))

@@ -136,7 +136,7 @@ def test_real_time_follows_chains_of_conflicts(kind, reads, verdict):
 @pytest.mark.parametrize("decides", ["log", "graph"])
 @pytest.mark.parametrize(("keys", "only_read", "servers", "verdict"), [
     ("zy", 0, [0], "holds"), ("zy", 0, [1], "violated"), ("y", 0, [1], "violated"), ("zy", 1, [1], "holds"),
-    ("z", 0, [1], "holds"), ("zy", 0, [1, 0], "holds"),
+    ("z", 0, [1], "holds"), ("zy", 0, [1, 0], "holds"), ("zy", 0, [1, 1], "violated"),
 ])  # fmt: skip
 def test_a_read_outside_the_log_must_see_the_completed_writes_of_every_key(decides, keys, only_read, servers, verdict):
     """Only replica 0 has executed the write. Of two servings, the outdated one may never have reached the client."""

@@ -27,8 +27,8 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
     commands: Annotated[int, Setting(
         "Submit this many commands, each from its own client.", "COUNT", "Load", common=True, least=1)] = 2
     keys_per_command: Annotated[int, Setting(
-        "Give each command this many keys. With one, all share it. With more, each shares only its last key with the "
-        "next command.", "COUNT", "Load", least=1, most=MAX_KEYS)] = 1
+        "Give each command this many keys. With one, all share it. With more, each write shares only one with the "
+        "next, and each read shares written ones.", "COUNT", "Load", least=1, most=MAX_KEYS)] = 1
     written_keys: Annotated[int | None, Setting(
         "Let a write change only this many of its keys, and read the others. The next command then writes the last key "
         "that it reads.", "COUNT", "Load", least=1, default_text="all")] = None
@@ -92,7 +92,7 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         commands = []
         for number in range(self.commands):
             kind, value = ("swap", number + 1) if number < writes else ("get", 0)
-            key, *more_keys = self._keys_of(number)
+            key, *more_keys = self._keys_of_read(number) if number >= writes > 0 else self._keys_of(number)
             only_read = 0 if kind == "get" else self.read_keys
             commands.append(Command(number, 1, kind, key, value, more_keys=tuple(more_keys), only_read=only_read))
         return tuple(commands)
@@ -103,7 +103,7 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return 0 if self.written_keys is None else self.keys_per_command - self.written_keys
 
     def _keys_of(self, number: int) -> list[str]:
-        """Several keys chain the commands: neighbours conflict although their first keys differ, and no others do."""
+        """Several keys chain the writes: neighbours conflict although their first keys differ, and no others do."""
         if self.keys_per_command == 1:
             return [KEY]
         first = number * (self.keys_per_command - 1)
@@ -111,6 +111,13 @@ class Bounds(Config, frozen=True, kw_only=True, forbid_unknown_fields=True):
         if self.read_keys:  # the link is the last written key, which a wrong count would take for a read
             keys.insert(self.keys_per_command - self.read_keys - 1, keys.pop(0))
         return keys
+
+    def _keys_of_read(self, number: int) -> list[str]:
+        """A read's result is the value of its first key, so that is the first write's. It also reads the last written
+        key of the last write."""
+        last_write = self._keys_of(self.commands - self.reads - 1)
+        linked = [self._keys_of(0)[0], last_write[-1 - self.read_keys]]
+        return [*dict.fromkeys([*linked, *reversed(self._keys_of(number))])][: self.keys_per_command]
 
     def may_submit(self, proposer: int, command: int) -> bool:
         """Whether command number ``command`` may be sent to ``proposer``."""
