@@ -19,6 +19,14 @@ _SAMPLE: Final = 2000
 """The operations that are drawn for each client site."""
 _MIN_WRITES: Final = 10
 """Chance alone can give a key of a sample fewer writes than this."""
+_ALL_BATCHES: Final = 0.99
+IN_BURSTS: Final = 1.25
+"""If all batches conflict, a light load can understate their CPU time by this factor (docs/throughput.md#accuracy)."""
+
+
+def all_batches_conflict(hot_share: float, batch_size: float) -> bool:
+    """Whether nearly every batch writes a key that ``hot_share`` of the operations write."""
+    return bool(1 - (1 - hot_share) ** batch_size >= _ALL_BATCHES)
 
 
 def quorum_round_ms(manifest: Manifest) -> float:

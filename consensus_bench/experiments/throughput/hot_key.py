@@ -124,6 +124,12 @@ def _is_hopeless(probe: Probe) -> bool:
     return probe.served_ops < _HOPELESS_SHARE * probe.offered_ops
 
 
+def hottest_write_share(setup: Setup, seed: int) -> float:
+    """Return the share of the operations that write the most frequent key."""
+    share, one_key = _hottest_key(setup, seed)
+    return share * (1 - one_key.reads)
+
+
 def _hottest_key(setup: Setup, seed: int) -> tuple[float, Workload]:
     """Return the most frequent key's share of the operations, and a workload of only that key."""
     workload = setup.workload

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.folder.contention import hot_write_share
+from consensus_bench.folder.contention import IN_BURSTS, all_batches_conflict, hot_write_share
 from consensus_bench.folder.throughput import CPU
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.migrations.unmeasured import has_batching_presets, tried_other_options
@@ -72,9 +72,6 @@ OPTIONS: Final = {
 _VARIANTS_WITH_ROWS: Final = ("batched", "unbatched", "thrifty", "forwarded")
 _WITH_BATCHING: Final = ("batched", "forwarded")
 _BATCHING_OPTIONS: Final = frozenset({"batch_size", "batch_ms"})
-_ALL_BATCHES: Final = 0.99
-_IN_BURSTS: Final = 1.25
-"""If that share of the batches conflicts, an estimate can be this many times too high (docs/throughput.md#accuracy)."""
 
 
 def searched_topic(searches: Frame, manifest: Manifest, *, hot_share: float | None = None) -> Topic:
@@ -247,10 +244,10 @@ def _with_conflicting_batches(
     """
     cells = {}
     for name, each in found.items():
-        conflicting_share = 1 - (1 - hot_share) ** (each.batch_size or 1)
-        if name in manifest.leaderless and each.batches and each.resource == CPU and conflicting_share >= _ALL_BATCHES:
+        all_conflict = all_batches_conflict(hot_share, each.batch_size or 1)
+        if name in manifest.leaderless and each.batches and each.resource == CPU and all_conflict:
             why = "all batches conflict, so the estimate may be too high"
-            cells[name] = replace(each.estimate, is_rough=True).doubted(why, low=each.estimate.value / _IN_BURSTS)
+            cells[name] = replace(each.estimate, is_rough=True).doubted(why, low=each.estimate.value / IN_BURSTS)
     return cells
 
 
