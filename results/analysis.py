@@ -149,9 +149,10 @@ plt.show()
 # `rerun_all()` does so for every row. Runs on the same axes are labelled by the settings in which they differ.
 
 # %%
+tails = consensus_bench.study({"conflict": [2, 10, 25]}, protocols="epaxos", sites=sites, rate=200, runs=1, duration=6)
 axes = plt.subplots(figsize=(7, 3.5), layout="constrained")[1]
-for row in sweep.rerun_all():
-    row.plot("tail", axes, protocols="epaxos")
+for row in tails.rerun_all():
+    row.plot("tail", axes)
 plt.show()
 
 # %% [markdown]

@@ -102,7 +102,6 @@ OTHER_REPORTS = OTHER_RUNS | {"failover:groups": ON_PURPOSE("measure")}
 
 WITH_FAULTS = {"client_timeout": 3000}
 HELD = {  # what the command must be given, because a study holds it equal
-    "sites": {"client_sites": "Virginia,Ohio,Oregon,Dublin,Tokyo"},
     "witnesses": {"client_sites": FOUR["sites"]},
     "compare:groups": {"private_keys": 4096},
     "failover:groups": {"private_keys": 4096},
