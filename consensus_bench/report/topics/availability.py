@@ -39,17 +39,15 @@ _COUNT: Final = Measure(key="count", name="count", number=mean_count)
 
 def is_degraded(runs: LatencyRuns) -> bool:
     """Whether the runs had faults, or slow or missing responses at any site."""
-    return _has_faults(runs) or any(
+    if runs.manifest.scenario.faults or "injected_faults" in runs.rows:
+        return True
+    return any(
         runs.value(name, IN_TIME.key, site) < FULL_AVAILABILITY
         or runs.most(name, "silence_ms", site) >= OUTAGE_MS
         or runs.total(name, "unanswered", site) > 0
         for name in runs.protocols
         for site in runs.sites
     )
-
-
-def _has_faults(runs: LatencyRuns) -> bool:
-    return bool(runs.manifest.scenario.faults) or "injected_faults" in runs.rows
 
 
 def availability_row(runs: LatencyRuns, site: str = ALL_SITES, *, has_details: bool = True) -> Row:
@@ -139,12 +137,13 @@ def failed_per_run(runs: LatencyRuns, protocol: str) -> float:
 
 
 def _outage_row(runs: LatencyRuns, key: str, label: str, longest_ms: Mapping[str, float]) -> Row:
-    """The longest wait omits the requests that still wait. Without a fault, there is nothing to recover from."""
+    """The longest wait omits the requests that still wait. A site that is only late may yet recover."""
     cells = {}
     for name, ms in longest_ms.items():
         is_open = key == "longest_wait_ms" and runs.total(name, "unanswered") > 0
         cells[name] = (Estimate(ms, is_least=is_open),)
-    words = {math.inf: "no recovery"} if _has_faults(runs) else _OUTAGE.words
+    is_any_stuck = any(has_stuck_site(runs, name) for name in runs.protocols)
+    words = {math.inf: "no recovery" if is_any_stuck else "to the end"}
     return Row(condition=AVAILABILITY, label=label, measures=(replace(_OUTAGE, key=key, words=words),), cells=cells)
 
 

@@ -125,6 +125,12 @@ def test_a_trial_that_ended_too_soon_for_one_site_counts_for_none():
     assert (row.cells["raft"][1].value, row.cells["raft"][1].by_seed) == (100, {0: 100, 1: 100})
 
 
+def test_a_trial_whose_latency_has_not_settled_counts_as_in_the_rise():
+    unsettled = {"before_ms": 50.0, "after_ms": [100.0, 100.0, nan], "latency_rise_ms": [50.0, 50.0, 80.0]}
+    [row] = latency_rows(two_sites(unsettled, unsettled))
+    assert [each.value for each in row.cells["raft"]] == [50, 50 + 60]
+
+
 def test_the_delayed_share_is_given_by_users_and_by_sites():
     [row] = delayed_rows(two_sites({"delayed_share": 1.0}, {"delayed_share": 0.2}))
     assert values([row], "raft") == about({"delayed_ops_share": 0.8, "delayed_share": 0.6})
