@@ -24,6 +24,7 @@ from consensus_bench.inputs.workloads.sources import WORKLOAD_KEYS
 from consensus_bench.scenario import site_timeouts
 from consensus_bench.scenario.fault_support import (
     check_disk_faults,
+    check_disk_repair,
 )
 from consensus_bench.scenario.fields import as_text
 from consensus_bench.scenario.measured_disks import PERCENTILES_KEY
@@ -83,6 +84,7 @@ def resolve_entries(scenario: Scenario, topology: Topology, sites: Sequence[str]
         if scenario.workload.key_count > 1:
             _refuse_quorum_reads(found[label], len(sites))
 
+    check_disk_repair(scenario, list(found.values()))
     _check_common_options(scenario, found)
     _check_other_tables(scenario, found, topology, sites)
     return list(found.values())

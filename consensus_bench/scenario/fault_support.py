@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from consensus_bench.contract import ConfigError, Replica
 from consensus_bench.contract.overrides import PREFIX
+from consensus_bench.contract.text import joined
 from consensus_bench.inputs.notices import Doubt
 from consensus_bench.scenario.protocol_entry import ProtocolEntry
 from consensus_bench.scenario.scenario import Scenario
@@ -14,15 +15,11 @@ from consensus_bench.simulation.faults.replicas import ADMIN_MESSAGES
 
 
 def check_disk_faults(scenario: Scenario, label: str, protocol: type[Replica]) -> None:
-    """Raise ``ConfigError`` if ``scenario`` damages or empties a disk, and ``protocol`` cannot come back from that.
-
-    A user's own class may lose its disk without a repair, because seeing it fail is a use.
-    """
+    """Raise ``ConfigError`` if ``protocol`` runs in a host and ``scenario`` damages a disk, or if a fault leaves a
+    replica without a large state that the protocol cannot copy."""
     for name, fault in possible_faults(scenario).items():
         if protocol.host_spec and _damages_disk(fault):
             raise ConfigError(f"fault '{name}': {label} runs in a host, which cannot restart from a damaged disk")
-        if _loses_disk(fault) and not protocol.repairs_disks and protocol.__module__.startswith(f"{PREFIX}protocols."):
-            raise ConfigError(f"fault '{name}': {label} cannot repair a lost disk; leave it out of --protocols")
         if is_large(scenario.state_size) and not protocol.copies_state and _needs_copy(fault, protocol):
             raise ConfigError(f"fault '{name}': {label} cannot copy the state to an empty replica; use --state-size 0")
 
@@ -31,6 +28,16 @@ def _needs_copy(fault: Fault, protocol: type[Replica]) -> bool:
     """Whether ``fault`` leaves a replica empty that ``protocol`` would bring back."""
     adds_members = isinstance(fault, ChangeMembers) and ADMIN_MESSAGES[ChangeMembers] in protocol.messages
     return adds_members or (_loses_disk(fault) and protocol.repairs_disks)
+
+
+def check_disk_repair(scenario: Scenario, entries: Sequence[ProtocolEntry]) -> None:
+    """Refuse a lost disk for the shipped protocols without repair. Seeing one's own class fail there is a use."""
+    shipped = [entry for entry in entries if entry.protocol.__module__.startswith(f"{PREFIX}protocols.")]
+    labels = [entry.label for entry in shipped if not entry.protocol.repairs_disks]
+    for name, fault in possible_faults(scenario).items():
+        if labels and _loses_disk(fault):
+            remedy = f"leave {'them' if labels[1:] else 'it'} out of --protocols"
+            raise ConfigError(f"fault '{name}': {joined(labels)} cannot repair a lost disk; {remedy}")
 
 
 def check_admin_commands(faults: Sequence[Fault], entries: Sequence[ProtocolEntry]) -> None:

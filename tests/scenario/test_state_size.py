@@ -70,12 +70,11 @@ def test_a_bad_size_is_refused(size):
 
 
 @pytest.mark.parametrize("size", ["0", "1GB"])
-@pytest.mark.parametrize("protocol", ["atlas", "mencius"])
-def test_a_lost_disk_is_refused_at_any_size_for_a_shipped_protocol_without_repair(protocol, size):
-    given = {"protocols": ["raft", protocol], "state_size": size}
+def test_a_lost_disk_is_refused_at_any_size_for_the_shipped_protocols_without_repair(size):
+    given = {"protocols": ["raft", "mencius", "atlas"], "state_size": size}
     prepare(make_scenario({**given, "faults": ["crash:Dublin@2+1"]}))
     lost = {**given, "faults": ["crash:Dublin@2+1,disk=lose"]}
-    with pytest.raises(ConfigError, match=f"{protocol} cannot repair a lost disk"):
+    with pytest.raises(ConfigError, match="mencius and atlas cannot repair a lost disk"):
         prepare(make_scenario(lost))
     prepare(make_scenario({**lost, "protocols": ["raft"]}))
 

@@ -9,6 +9,7 @@ from consensus_bench.report.common.outcomes.impact import downtime, median_trial
 from tools.results.pages import table
 from tools.results.worked_text import item, paragraph, require, stored_table
 
+_LEADERS: Final = ["multi-paxos", "raft"]
 _SECOND_FAULTS: Final = {
     "three-follower": ("3", "Oregon"),
     "three-leader": ("3", "Virginia, the leader"),
@@ -60,7 +61,12 @@ def texts() -> dict[str, str]:
         require((down[case] > caught_up[case] / 2).all(), "three replicas are down until the copy has arrived")
     require(caught_up["three-leader"].min() > 1.5 * caught_up["three-follower"].max(), "the copy starts again")
     require(down[["five-follower", "five-leader"]].max() < 4000, "five replicas need at most an election")
-    require(caught_up["too-early"].eq(math.inf).all(), "a repair needs all other replicas")
+    require(caught_up["too-early"].eq(math.inf).all(), "one intact replica of three cannot repair another")
+    one_down = caught_up["five-too-early"]
+    require(one_down["epaxos"] == math.inf, "the repair of EPaxos needs all other replicas")
+    require(one_down[_LEADERS].max() < 1.25 * one_down[_LEADERS].min() < math.inf, "three intact replicas suffice")
+    far = caught_up["far-leader"]
+    require(far["raft"] > 1.25 * far.drop("raft").max(), "Raft's copy comes from the distant leader")
     require(caught_up["zones"].max() < usual.min() / 2, "a copy within a region is much faster")
     require(caught_up["kept-disk"].max() < usual.min() / 5, "a replica with its disk needs no copy")
 
@@ -74,12 +80,18 @@ def texts() -> dict[str, str]:
             f"**One region.** Between three zones, the NIC limits the copy, and it takes {_span(caught_up['zones'])}."
         ),
         item(
-            f"**The disk survives.** The replica fetches only what it missed, in {_span(caught_up['kept-disk'])}. If "
-            "the log has been [compacted](options.md#snapshots) meanwhile, it needs the copy too."
+            "**A distant leader.** Raft's leader sends the copy, whereas the others take it from the nearest peer. "
+            f"With the leader in Oregon and 10 writes per second, Raft takes {_span(far[['raft']])}, and they take "
+            f"{_span(far.drop('raft'))}."
         ),
         item(
-            "**A replica is already down.** The empty one then never catches up, because a "
-            "[repair](resilience.md#disk-repair) needs replies from all the others."
+            f"**The disk survives.** The replica fetches only what it missed, in {_span(caught_up['kept-disk'])}. If "
+            "it has [missed too much](state.md#who-needs-a-copy), it needs the copy too."
+        ),
+        item(
+            "**A replica is already down.** With three replicas, the empty one then never rejoins. With five, the "
+            f"three intact ones [repair it](resilience.md#disk-repair): Raft and Multi-Paxos take "
+            f"{_span(one_down[_LEADERS])} at 10 writes per second. This implementation of EPaxos waits for the fifth."
         ),
         item("**Your link and disk.** [The lowest of several rates](state.md#how-long-a-copy-takes) limits a copy."),
         item("**Real code** can be [several times slower](validation.md#replacing-a-member)."),

@@ -25,6 +25,8 @@ CASES: Final = {
     "five-follower": f"{_FIVE} {_SECOND_FAULT.format('Oregon')}",
     "five-leader": f"{_FIVE} {_SECOND_FAULT.format('Virginia')}",
     "too-early": "--rate 10 --background crash:Oregon@2",
+    "five-too-early": f"{_FIVE} --rate 10 --background crash:Oregon@2",
+    "far-leader": "--rate 10 --leader Oregon",
     "zones": f"--sites {ZONES} --fault crash:follower,disk=lose",
     "kept-disk": "--fault crash:Dublin",
 }

@@ -32,7 +32,7 @@ from consensus_bench.measure.run import Run
 from consensus_bench.scenario.bounds import WriteQuorum, write_quorum
 from consensus_bench.scenario.ignored import warn_of_tiny_timeouts
 from consensus_bench.scenario.resolve import Setup
-from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT, Injected
+from consensus_bench.simulation.faults.effects import NO_EFFECT, TOOK_EFFECT, Injected, is_blocked_repair
 from consensus_bench.simulation.faults.kinds import ChangeMembers
 from consensus_bench.simulation.world_state import Settings
 
@@ -65,7 +65,7 @@ def latency_rows(setup: Setup, run: Run, lab: Lab) -> tuple[list[Row], Finished]
     of_run = (entry.tolerates(len(setup.sites)), changes, below_bound, *costs_per_commit(numbers), rate)
 
     by_site = _cells_by_site(run, numbers, table)
-    cause = numbers.diagnosis.cause if has_unanswered(outcome) else None
+    cause = numbers.diagnosis.cause if has_unanswered(outcome) or is_blocked_repair(numbers.diagnosis.cause) else None
     faults = "; ".join(injected_faults(numbers.faults, run.settings)) or None
     outages = _outages_ms(run, outcome, numbers)
     wait_ms = longest_wait_ms(table, window_of(run.settings))

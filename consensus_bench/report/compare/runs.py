@@ -24,6 +24,7 @@ def latency_runs(run: ComparisonFolder) -> LatencyRuns:
     rows = run.summary.merge(run.outages[[*_SITE_OF_RUN, "outage_ms"]], how="left", on=_SITE_OF_RUN)
     rows[BELOW_BOUND_COLUMN] = rows["protocol"].isin(too_fast(run))
     rows["leader_changes"] = rows["protocol"].map(scorecard_column(run, "leader_changes"))
+    rows["cause"] = rows["protocol"].map(scorecard_column(run, "cause"))
     rows["falls_behind"] = _falls_behind(run, rows)
     if "caught_up" in run.resources:
         rows = rows.join(_slowest_returns(run), on="protocol")

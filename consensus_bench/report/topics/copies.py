@@ -7,6 +7,7 @@ from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.formatting import display_names
 from consensus_bench.report.frames import Frame, Series
 from consensus_bench.report.model import Doubt
+from consensus_bench.report.topics.repairs import sender_notes
 
 
 def leaves_copy(trials: Frame) -> Series:
@@ -32,6 +33,8 @@ def copy_notes(rows: Frame, manifest: Manifest) -> Iterator[str]:
         return
     if keeping := [name for name in manifest.protocols if kept_log(rows, manifest, name)]:
         yield f"{display_names(keeping)} cannot win: with an unlimited log, no replica needed a copy of the state."
+
+    yield from sender_notes(rows, manifest)
 
     behind = rows[rows["caught_up"].eq(0) & rows["copies"].gt(0)]
     is_looping = behind["complete_copies"].gt(0) & behind["copies"].gt(1)

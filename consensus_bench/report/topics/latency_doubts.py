@@ -10,6 +10,7 @@ from consensus_bench.report.common.outcomes.verdicts import sets_own_load
 from consensus_bench.report.common.setup.presets import BATCHES_ALONE, unbatched_rivals
 from consensus_bench.report.model import ALL_SITES, Doubt, Estimate
 from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
+from consensus_bench.report.topics.repairs import BLOCKED
 
 LEAST_OPERATIONS: Final = 100
 """Fewer operations can all be quick by chance."""
@@ -84,6 +85,8 @@ def fairness_doubts(runs: LatencyRuns, protocol: str, kind: str = "") -> Iterato
         yield RESPONDS_EARLY
     if protocol in runs.stale and kind != "write":
         yield STALE_READS._replace(rivals={*runs.protocols} - {*runs.stale})
+    if protocol in runs.blocked:
+        yield BLOCKED
     if protocol in runs.spared:
         yield MISSED._replace(rivals=runs.spared[protocol])
     if rivals := unbatched_rivals(runs.manifest, protocol):

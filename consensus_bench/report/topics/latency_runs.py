@@ -20,6 +20,7 @@ from consensus_bench.report.common.outcomes.weighted_availability import availab
 from consensus_bench.report.estimates import NOT_MEASURED, of_seeds
 from consensus_bench.report.frames import Frame, lazy_records
 from consensus_bench.report.model import ALL_SITES, Estimate
+from consensus_bench.report.topics.repairs import with_blocked_repair
 
 type PooledCells = Mapping[tuple[str, str, str], Mapping[str, float]]
 """By protocol, site and metric, and then by column."""
@@ -139,6 +140,11 @@ class LatencyRuns:
                     faults.split("; ") if faults and isinstance(faults, str) else []
                 )
         return missed(*by_seed.values(), are_listed=False)
+
+    @cached_property
+    def blocked(self) -> set[str]:
+        """The protocols whose repair of a disk waited for more than a quorum."""
+        return with_blocked_repair(self.rows)
 
     @cached_property
     def too_fast(self) -> list[str]:

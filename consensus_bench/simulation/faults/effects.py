@@ -10,6 +10,14 @@ import msgspec
 
 TOOK_EFFECT: Final = "took effect"
 NO_EFFECT: Final = "no effect"
+_BLOCKED: Final = "its repair of a lost disk waits for every other replica"
+BLOCKED_REPAIR: Final = f"{_BLOCKED}. That is a limit of this implementation, so it is not ranked"
+"""The cause of a run in which a replica has noted that (contract/storage.py)."""
+
+
+def is_blocked_repair(cause: object) -> bool:
+    """Return whether a cell of the column ``cause`` names a blocked repair."""
+    return isinstance(cause, str) and _BLOCKED in cause
 
 
 class Injected(NamedTuple):
@@ -31,7 +39,7 @@ class Diagnosis(msgspec.Struct, frozen=True):
     """What the faults had done when the load ended. A live run has none of these values."""
 
     cause: str = ""
-    """Why clients would not recover."""
+    """Why clients would not recover, or ``BLOCKED_REPAIR``."""
     lost_groups: int = 0
     """With several groups, how many have no majority."""
     keys: dict[int, str] = {}
