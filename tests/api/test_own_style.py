@@ -90,7 +90,7 @@ def test_two_runs_on_one_axes_differ_and_stay_in_view(reference, conflicts):
     axes = conflicts.plot("tail")
     lines = lines_of(reference.plot("tail", ax=axes))
     assert len(lines) == len({to_hex(line.get_color()) for line in lines.values()}) == 5
-    assert "Raft (reference)" in lines
+    assert all("conflict=" in label for label in lines), [*lines]
     assert max(line.get_xdata().max() for line in lines.values()) <= axes.get_xlim()[1]
 
 

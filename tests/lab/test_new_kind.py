@@ -57,6 +57,8 @@ def test_a_study_maps_it_over_its_combinations(tmp_path):
     result = run_experiment("study", None, settings | {"out": tmp_path, "jobs": 2, "limits": ["headroom_ops=100"]})
     table = pd.read_parquet(tmp_path / "results")
     assert table[["seed", "headroom_ops"]].to_numpy().tolist() == [[1, 60], [2, 60], [1, 120], [2, 120]]
+    row = result.rerun({"raft.window": 8}, out=tmp_path / "row", jobs=1)
+    assert row.results["headroom_ops"].tolist() == [120, 120]
     assert [(each.verdict, each.value) for each in result.limits] == [("exceeded", 60)]
 
 
