@@ -9,6 +9,7 @@ from consensus_bench.measure.metrics.election_spread import has_few_elections, i
 from consensus_bench.report.common.outcomes.verdicts import sets_own_load
 from consensus_bench.report.common.setup.presets import BATCHES_ALONE, unbatched_rivals
 from consensus_bench.report.model import ALL_SITES, Doubt, Estimate
+from consensus_bench.report.topics.copies import kept_log
 from consensus_bench.report.topics.latency_runs import LatencyRuns, is_drawn
 from consensus_bench.report.topics.repairs import BLOCKED
 
@@ -91,6 +92,8 @@ def fairness_doubts(runs: LatencyRuns, protocol: str, kind: str = "") -> Iterato
         yield MISSED._replace(rivals=runs.spared[protocol])
     if rivals := unbatched_rivals(runs.manifest, protocol):
         yield Doubt(BATCHES_ALONE, high=math.inf, rivals=rivals)
+    if doubt := kept_log(runs.rows, runs.manifest, protocol):
+        yield doubt
     if overloads_itself(runs, protocol):
         yield OWN_OVERLOAD
 

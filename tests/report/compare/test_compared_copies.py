@@ -6,7 +6,9 @@ import pandas as pd
 import pytest
 
 import consensus_bench as cb
+from consensus_bench.report.compare.runs import latency_runs
 from consensus_bench.report.topics.copies import copy_notes, kept_log
+from consensus_bench.report.topics.latency_doubts import fairness_doubts
 from consensus_bench.scenario.choices import completed
 from consensus_bench.scenario.fields import Given
 from consensus_bench.scenario.scenario import Scenario
@@ -68,6 +70,15 @@ def test_a_replica_that_needs_a_copy_without_having_been_away_falls_behind(tmp_p
     options = {"trailing_entries": 20, "workload.conflict": 100}
     compared(tmp_path, state_size="3MB", **slow_replica, set=options)
     assert pd.read_csv(tmp_path / "resources.csv")["falls_behind"].tolist() == [0, 0, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("trailing", "barred_against"), [(0, []), (10, [{"raft"}])])
+def test_a_protocol_cannot_win_by_avoiding_a_copy(tmp_path, trailing, barred_against):
+    settings = {"protocols": ["raft", "atlas"], "faults": ["crash:Dublin@3+2"], "state_size": "20MB", "duration": 8}
+    runs = latency_runs(compared(tmp_path, **settings, set={"raft.trailing_entries": trailing}).run)
+    assert [each.rivals for each in fairness_doubts(runs, "atlas") if each.high == math.inf] == barred_against
+    assert [*fairness_doubts(runs, "raft")] == []
 
 
 class Recorded:
