@@ -8,10 +8,14 @@ from pytest import approx
 import consensus_bench
 from consensus_bench.api.scenarios import Source
 from consensus_bench.contract import ConfigError
+from consensus_bench.measure.execution import measure
+from consensus_bench.measure.run import Run
 from consensus_bench.migrations.scenarios import migrate_scenario
-from consensus_bench.scenario.scenario import Scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.run_list import run_settings
+from consensus_bench.scenario.scenario import Scenario, make_scenario
 
-QUICK = {"no_sweeps": True, "runs": 1, "jobs": 1, "sites": ["London", "Ohio", "Tokyo"]}
+SITES = ["London", "Ohio", "Tokyo"]
 
 
 def with_price_list(tmp_path, protocol, write_every):
@@ -25,13 +29,12 @@ def with_price_list(tmp_path, protocol, write_every):
             lines.append(f"{ms:.2f},{number},{'get' if (number + 50) % write_every else 'put'},prices")
     (file := tmp_path / f"{write_every}.csv").write_text("\n".join(lines))
     workload = {"preset": str(file), "command_column": "id"}
-    result = consensus_bench.compare(protocols=[protocol], workload=workload, out=file.with_suffix(""), **QUICK)
-    assert result.ok
-    return result.summary.query("site == 'ALL'")["mean_ms"].item()
+    setup = prepare(make_scenario({"protocols": [protocol], "workload": workload, "no_sweeps": True, "sites": SITES}))
+    settings = run_settings(setup, setup.entries[0], 1, setup.workload, setup.scenario.duration, setup.scenario.warmup)
+    return measure(Run("main", protocol, 1, 0, settings, 0)).numbers.execute.mean_ms
 
 
 @pytest.mark.slow
-@pytest.mark.xslow
 @pytest.mark.parametrize("protocol", ["epaxos", "atlas", "mencius"])
 def test_a_shared_key_costs_only_as_far_as_it_is_written(protocol, tmp_path):
     unshared, never, seldom, always = (with_price_list(tmp_path, protocol, every) for every in (0, 10**6, 100, 1))

@@ -129,6 +129,7 @@ def test_a_timeout_is_not_advised_in_words_that_its_figures_contradict(row, chan
         ("several_keys", "protocol == 'raft' and keys_per_command == 8", "value", 200, "do not slow Raft"),
         ("several_keys", "protocol == 'epaxos' and zipf_constant == 0.7", "high", 200, "the lowest skew"),
         ("several_keys", "protocol == 'epaxos' and keys_per_command == 8", "high", 100, "for good"),
+        ("read_keys", "protocol == 'epaxos'", "high", 100, "only read end the lead"),
         ("each_crash", "protocol == 'raft' and seed == 1", "other_sites_ms", 500, "does not stop Raft"),
         ("each_crash", "fault == 'crash:eu-west-1'", "other_sites_ms", 0, "any replica's crash"),
         ("uneven_load", "protocol == 'raft' and batch_size == 1", "max_throughput_ops", 30_000, "cross once"),
@@ -224,7 +225,7 @@ def test_another_seed_gives_the_same_winner(conflict, faster):
 @pytest.mark.slow
 @pytest.mark.xslow
 @as_a_reader
-@pytest.mark.parametrize("example", ["map.toml", "hot-key.toml", "several-keys.toml"])
+@pytest.mark.parametrize("example", ["map.toml", "hot-key.toml", "several-keys.toml", "read-keys.toml"])
 def test_an_example_study_runs_at_one_of_its_points(example):
     assert f"(examples/{example})" in text_of("leaderless")
     text = Path("docs/examples", example).read_text(encoding="utf-8")

@@ -92,10 +92,19 @@ def _several_keys() -> str:
     require(leads[1].all() and leads.loc[low].all(), "EPaxos leads with one key, and with the lowest skew")
     ends = {skew: leads.loc[skew].idxmin() for skew in (middle, high)}
     require(not any(leads.loc[skew, end:].any() for skew, end in ends.items()), "a higher skew ends the lead for good")
+
+    one_written = (
+        stored_table("read_keys").query("measure == 'mean_ms'").pivot(index=ms.index.names, columns="protocol")
+    )
+    still_leads = (one_written["high", "epaxos"] < one_written["low", "raft"]).unstack()
+    require(not still_leads.loc[[middle, high], most].any(), "keys that are only read end the lead too")
     return paragraph(
         f"With a skew of {middle:g}, EPaxos' lead in the mean is gone at {ends[middle]} keys, and at {most} it takes "
         f"{ms.loc[(middle, most), ('value', 'epaxos')]:.0f} ms against Raft's {raft_ms[middle, most]:.0f} ms. With "
-        f"YCSB's skew of {high:g}, the lead is gone at {ends[high]} keys. With {low:g}, it still holds at {most}."
+        f"YCSB's skew of {high:g}, the lead is gone at {ends[high]} keys. With {low:g}, it still holds at {most}. "
+        f"Writing one key and only reading the others helps little, because other commands write those: the lead ends "
+        f"at {still_leads.loc[middle].idxmin()} keys with {middle:g}, and at {still_leads.loc[high].idxmin()} with "
+        f"{high:g}."
     )
 
 
