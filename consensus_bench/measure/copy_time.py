@@ -2,17 +2,21 @@
 
 import math
 from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from consensus_bench.contract import Options
 from consensus_bench.contract.options import option_value
 from consensus_bench.measure.metrics.latency import NS_PER_S
-from consensus_bench.protocols.common.flow_control import CHUNK_BYTES, HEADER_BYTES
 from consensus_bench.simulation.faults.kinds import ChangeMembers, Crash, Fault, Partition, ProcessFault
 from consensus_bench.simulation.faults.targets import sites_at
 from consensus_bench.simulation.network import Geography
 from consensus_bench.simulation.profiles import Profile
 from consensus_bench.simulation.workload import Workload
+
+_CHUNK_BYTES: Final = 2 << 20
+"""The backlog that the shipped protocols send per round trip. A state up to this size needs no long copy."""
+_HEADER_BYTES: Final = 48
+"""The approximate size of a command without its payload."""
 
 
 class Copying(NamedTuple):
@@ -38,7 +42,7 @@ class Copying(NamedTuple):
         return max((self._seconds(me, to) for me in senders for to in receivers if me != to), default=0.0)
 
     def _needs_copy(self, fault: Fault, options: Options) -> bool:
-        if self.state_bytes <= CHUNK_BYTES:
+        if self.state_bytes <= _CHUNK_BYTES:
             return False
         if isinstance(fault, ChangeMembers) or (isinstance(fault, Crash) and fault.disk == "lose"):
             return True
@@ -60,7 +64,7 @@ class Copying(NamedTuple):
         sender, receiver = (self.profile.at(self.sites[replica]) for replica in (me, to))
         here, there = (self.geography.replicas[replica] for replica in (me, to))
         rtt_s = (self.geography.one_way_ns[here][there] + self.geography.one_way_ns[there][here]) / NS_PER_S
-        log_rate = self.rate * (HEADER_BYTES + (1 - self.workload.reads) * self.workload.payload)
+        log_rate = self.rate * (_HEADER_BYTES + (1 - self.workload.reads) * self.workload.payload)
 
         spare = min(
             _bytes_per_s(sender.bandwidth_mbps) - (len(self.sites) - 1) * log_rate,
@@ -73,7 +77,7 @@ class Copying(NamedTuple):
         if spare <= 0:
             return math.inf
         copy_s = self.state_bytes / min(spare, _per(sender.window_bytes(), rtt_s))
-        return copy_s * (1 + log_rate / min(spare, _per(CHUNK_BYTES, rtt_s)))
+        return copy_s * (1 + log_rate / min(spare, _per(_CHUNK_BYTES, rtt_s)))
 
 
 def _bytes_per_s(mbps: float) -> float:
