@@ -70,7 +70,9 @@ def conflicts(mode: Mode) -> list[tuple[Setting, Setting]]:
         name, _, wanted = side.partition("=")
         return [(name, value) for value in values[name] if (str(value) == wanted if wanted else value is not None)]
 
-    return [pair for conflict in mode.conflicts for pair in product(*map(settings, conflict.split()))]
+    has_keys = {"--keys-per-command", "--workload"} <= values.keys() - {*mode.rejects.split()}
+    listed = (*mode.conflicts, *["--keys-per-command --workload=None"] * has_keys)  # several keys need a workload
+    return [pair for conflict in listed for pair in product(*map(settings, conflict.split()))]
 
 
 def covering_array(values: dict[str, list[Sample]], excluded: list[tuple[Setting, Setting]]) -> Iterator[Row]:
