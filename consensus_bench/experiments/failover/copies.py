@@ -10,7 +10,8 @@ from consensus_bench.contract import Options
 from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.copy_time import Copying
 from consensus_bench.measure.metrics.intervals import more_seeds
-from consensus_bench.measure.outcome import Finished
+from consensus_bench.measure.metrics.latency import NS_PER_S
+from consensus_bench.measure.outcome import FaultImpact, Finished
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import rate_of
@@ -54,16 +55,16 @@ def _may_begin_after(fault: Fault, seconds: float) -> bool:
 
 
 def with_needed_copies(lab: Lab, finished: Finished) -> Finished:
-    """Repeat each trial that left a copy unfinished, with the wait, if the times of those that waited differ."""
-    times_ms: dict[tuple[str, str], list[float]] = {}
+    """Repeat each trial that left a copy unfinished, with the wait, unless the others show how it would have ended."""
+    timed: dict[tuple[str, str], list[FaultImpact]] = {}
     for trial, outcome in finished:
-        if trial.waits_for_copy and outcome.impact and outcome.impact.catch_up:
-            times_ms.setdefault((trial.protocol, trial.fault), []).append(outcome.impact.catch_up.ms)
+        if outcome.impact and not outcome.impact.leaves_copy:
+            timed.setdefault((trial.protocol, trial.fault), []).append(outcome.impact)
 
     needed = {
         position: replace(trial, waits_for_copy=True)
         for position, (trial, outcome) in enumerate(finished)
-        if outcome.impact and outcome.impact.leaves_copy and _differ(times_ms.get((trial.protocol, trial.fault), ()))
+        if outcome.impact and _must_wait(outcome.impact, timed.get((trial.protocol, trial.fault), ()))
     }
     if not needed:
         return finished
@@ -71,5 +72,14 @@ def with_needed_copies(lab: Lab, finished: Finished) -> Finished:
     return [repeated.get(needed[at].key, pair) if at in needed else pair for at, pair in enumerate(finished)]
 
 
-def _differ(times_ms: Sequence[float]) -> bool:
-    return not times_ms or max(times_ms) > (1 + _ALIKE) * min(times_ms)
+def _must_wait(own: FaultImpact, timed: Sequence[FaultImpact]) -> bool:
+    """The ``timed`` trials stand in for a copy only if they had one, took equally long and had no later outage."""
+    if not own.leaves_copy:
+        return False
+    catch_ups = [each.catch_up for each in timed if each.catch_up]
+    if not any(each.copies for each in catch_ups):
+        return True
+    times_ms = [each.ms for each in catch_ups]
+    outage_ends_ns = [end_ns for each in timed for periods in each.down_ns.values() for _, end_ns in periods]
+    misses_outage = max(outage_ends_ns, default=0) > (own.duration_s or 0) * NS_PER_S
+    return misses_outage or max(times_ms) > (1 + _ALIKE) * min(times_ms)

@@ -81,12 +81,46 @@ def test_further_seeds_wait_if_the_first_three_differ(times_ms, repeated):
     runs = planned()
     left = run_trial(runs[-1])
     waited = [
-        replace(left, impact=replace(left.impact, catch_up=CatchUp(ms, True), leaves_copy=False)) for ms in times_ms
+        replace(left, impact=replace(left.impact, catch_up=CatchUp(ms, True, 1), leaves_copy=False)) for ms in times_ms
     ]
     lab = Repeater(waited[0])
     found = with_needed_copies(lab, [*zip(runs, [*waited, left, left], strict=True)])
     assert lab.seeds == repeated
     assert [trial.seed for trial, outcome in found if not outcome.impact.leaves_copy] == [1, 2, 3, *repeated]
+
+
+class Direct:
+    """A lab that simulates the trials at once."""
+
+    def outcomes(self, runs, in_order=True):
+        return [(run, run_trial(run)) for run in runs]
+
+
+def completed(runs):
+    """Return the impact of the last of ``runs``, before and after the repetitions."""
+    first = Direct().outcomes(runs)
+    return first[-1][1].impact, with_needed_copies(Direct(), first)[-1][1].impact
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", [[1, 3, 6, 8], [2, 1, 8]], ids=["none had a copy", "a later seed had none"])
+def test_a_copy_is_timed_if_only_some_seeds_need_one(seeds):
+    options = {"raft": {"trailing_entries": 51}}
+    first, *others = planned(faults=["crash:Dublin@1.5+1"], workload={"rate": 40}, seeds=seeds, options=options)
+    left, waited = completed([first, *(replace(run, waits_for_copy=False) for run in others)])
+    assert left.leaves_copy
+    assert waited.catch_up.ms == pytest.approx(1000 * 300 * 2**20 / BYTES_PER_S, rel=0.15)
+
+
+@pytest.mark.parametrize(("end_s", "repeated"), [(5, []), (19, [4, 5])])
+def test_further_seeds_wait_if_they_would_miss_an_outage_at_the_end_of_the_copy(end_s, repeated):
+    runs = planned()
+    left = run_trial(runs[-1])
+    down_ns = {"us-east-1": (((end_s - 1) * 10**9, end_s * 10**9),)}
+    impact = replace(left.impact, catch_up=CatchUp(17_000, True, 1), leaves_copy=False, down_ns=down_ns)
+    lab = Repeater(replace(left, impact=impact))
+    with_needed_copies(lab, [*zip(runs, [lab.outcome] * 3 + [left] * 2, strict=True)])
+    assert lab.seeds == repeated
 
 
 @pytest.mark.slow
