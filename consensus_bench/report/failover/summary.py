@@ -81,7 +81,7 @@ def detail_topics(run: FailoverResults, fault: str) -> dict[str, Topic]:
         "Operations by site": ("longest gap", site_operation_rows(trials)),
     }
     return {
-        title: Topic(metric="failover", heading=heading, rows=_of(fault, rows), deciding=())
+        title: Topic(metric="failover", heading=heading, rows=_of(fault, rows), deciding=(), is_abridged=True)
         for title, (heading, rows) in tables.items()
         if any(row.cells for row in rows)
     }

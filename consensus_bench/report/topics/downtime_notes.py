@@ -52,7 +52,10 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
     yield from _waits(trials)
     yield from copy_notes(trials.whole, manifest)
     if trials.fault.duration and trials.whole["latency_rise_ms"].count():
-        yield f"Meanwhile: from the fault until {AFTERMATH_S} s after its end and its outages, or until the catch-up."
+        yield (
+            f"Meanwhile: the timely requests from the fault until {AFTERMATH_S} s after its end and its outages, or "
+            "until the catch-up, as far as a trial lasts."
+        )
     if trials.whole["end_state"].eq("unsettled").any():
         yield condition("Some trials ended before the latency had settled.", "raise --duration or --settle.")
 

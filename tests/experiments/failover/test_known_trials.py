@@ -292,3 +292,9 @@ def test_the_outages_of_some_groups_repeat_if_their_waits_do(due_ms, state):
     elections = [(0, 0, 0), (4100, 0, 1), (7100, 0, 2)]
     trial, impact = measured(site(0), waiting, site(2), group_elections=elections, protocols=["raft+groups"])
     assert columns(trial, impact, "end_state", "outages") == [[state] * 4, [None] * 4]
+
+
+@pytest.mark.parametrize(("fault", "until_ms"), [("slow-cpu:all@3", 11_000), ("crash:all@3", 3000)])
+def test_a_leader_keeps_its_office_over_an_outage_unless_it_is_lost(fault, until_ms):
+    _, impact = measured(*(site(number, (3000, None)) for number in range(3)), fault=fault)
+    assert [term.end_ns / MS for term in impact.terms] == [until_ms]

@@ -164,3 +164,8 @@ def test_the_latency_afterwards_needs_a_backlog_that_has_drained(peak_ms, until_
 def test_the_backlog_of_a_small_site_counts_too():
     small = draining(1000, 13_000, site=1)
     assert outage_in(joined(every(1, 0, 11_000, 200), small), TRIAL, FAULT, drains=True).after_ms is None
+
+
+def test_late_responses_are_no_recovery_of_the_throughput():
+    table = joined(BEFORE, every(100, 3000, 7000, 1500), every(100, 7000, 11_000, 900))
+    assert outage_in(table, TRIAL, FAULT, open_loop=True).recovered_ms >= 4000 - 100
