@@ -60,7 +60,8 @@ def migrate_scenario(stored: Mapping[str, Any], manifest: Mapping[str, Any] = {}
         data, notes = _with_former_machines_and_defaults(data, version, manifest)
     else:
         data, notes = with_recorded_durations(with_former_defaults(data, version), manifest), []
-    return Migrated(data, notes if _TODAYS_METHOD in notes else [*notes, *changed_choices(data)])
+    has_other_choices = version < 16 and _TODAYS_METHOD not in notes
+    return Migrated(data, [*notes, *changed_choices(data)] if has_other_choices else notes)
 
 
 def _with_workload_named(data: Data) -> Data:

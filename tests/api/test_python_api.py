@@ -150,7 +150,7 @@ def test_a_history_keeps_its_values_and_escapes_them():
         ("explore", {"protocol": "raft", "after": "trace.json", "replicas": 5}, "replicas"),
         ("explore", {"protocol": dict}, "Replica"),
         ("soak", {"protocol": "raft", "options": {"epaxos": {"thrifty": True}}}, "epaxos"),
-        ("elections", {"election_timeout": 300}, "LOW,HIGH"),
+        ("elections", {"election_timeout": "100,200,300"}, "LOW,HIGH"),
         ("plan", {"users": ["Tokyo"], "objective": "median"}, "objective"),
         ("check_history", {"file": "history.edn", "model": "queue"}, "model"),
         ("study", {"vary": {"clients": [1]}, "at": 2}, "kind"),

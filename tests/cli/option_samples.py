@@ -285,8 +285,8 @@ MODES = {
     ),
     "run": Mode(
         "run",
-        OF_OTHER_KINDS | {"scenario": ["{scenario}"], "--no-sweeps": [True]},
-        rejects="--load-rates --conflict-levels --strict",
+        OF_OTHER_KINDS | {"scenario": ["{scenario}"], "--no-sweeps": [True], "--where": ["conflict=25"]},
+        rejects="--load-rates --conflict-levels --strict --where",
         conflicts=(NO_LEASE,),
     ),
     "failover": Mode(

@@ -103,7 +103,7 @@ def test_every_flag_reaches_the_scenario() -> None:
         }
     )  # fmt: skip
     unchanged = [name for name in Scenario.__struct_fields__ if getattr(found, name) == getattr(Scenario(), name)]
-    assert unchanged == ["given"]  # it is not a setting
+    assert unchanged == ["saturated_presets", "given"]  # the first is derived, and the second is no setting
 
 
 def test_unprefixed_option_applies_to_every_protocol_that_has_it() -> None:
@@ -141,7 +141,7 @@ def test_runs_and_their_seeds() -> None:
         ("compare --regions a,b,c --latency-matrix rtt.csv", {"sites": "a,b,c", "topology": "rtt.csv"}),
         ("explore raft --walks 5", {"runs": 5}),
         ("liveness --ballots 2", {"rounds": 2}),
-        ("plan --users Tokyo --reads 50", {"read_percent": 50.0}),
+        ("plan --users Tokyo --reads 50", {"read_percent": "50"}),
     ],
 )
 def test_former_flag_names_work_but_are_not_in_the_help(line: str, expected: dict[str, Any]) -> None:

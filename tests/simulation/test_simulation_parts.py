@@ -151,4 +151,4 @@ def test_a_sites_rows_of_a_trace_go_to_its_clients_in_turn():
 
     first = 4 << 32  # of the fourth client, which is the second of two at its site
     expected = [("put", 1, first + 1, 101), ("get", 3, 0, 0), ("get", 0, 0, 0), ("swap", 2, first + 2, 102)]
-    assert list(islice(trace.operations(3, 4), 4)) == [(*operation, ()) for operation in expected]
+    assert list(islice(trace.operations(3, 4), 4)) == [(*operation, (), 0) for operation in expected]

@@ -118,7 +118,8 @@ def test_a_limit_judges_all_seeds_together(folder):
         approx(of_compare().at[("raft", "D", "execute"), "p50_ms"], rel=WIDTH),
         "size=16 site=D",
     )
-    assert {*WITH_FAULTS} & {*measurements().metrics} <= {*POOLED_COLUMNS, *OVER_ALL_RUNS}
+    of_the_worst_run = {*OVER_ALL_RUNS, "catch_up_ms"}
+    assert {*WITH_FAULTS} & {*measurements().metrics} <= {*POOLED_COLUMNS, *of_the_worst_run}
 
 
 @pytest.mark.slow

@@ -51,6 +51,12 @@ def test_a_few_requests_in_a_row_on_a_common_slow_path_are_no_outage(slow_one_in
     assert outages(operations(due, answered))[1] == downtime_ms
 
 
+def test_quick_retries_that_return_out_of_order_are_no_slow_path():
+    due = np.arange(3000, 3800, 20)
+    answered = due + 400 * np.ceil((3800 - due) / 400).astype(int)
+    assert outages(operations(due, answered, attempts=2), served(3800))[1] == 800
+
+
 def test_a_slower_site_is_not_down():
     assert outages(served(3000, latency_ms=900)) == ([], 0)
 

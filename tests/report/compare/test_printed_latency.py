@@ -22,6 +22,7 @@ def test_each_line_has_its_values_and_the_parts_add_up(tmp_path):
         "quorum": ["83", "89"],
         "conflicts": ["0", "4"],
         "other waits": ["20", "20"],
+        "throughput": ["296 ops/s", "396 ops/s"],
         "25 % on the hot key": ["221 / 281", "321 / 381"],
         "due to conflicts": ["0 / 0", "210 / 250"],
         "optimal placement": ["171 / 231", "71 / 131"],
