@@ -51,7 +51,7 @@ NEMESIS = {"nemesis": {"kinds": ["slow-link", "pause"], "gap": "0.5 s"}}
 
 # fmt: off
 VALUES = {  # two values, and what the setting needs in order to matter
-    "topology": ("aws-2025", "aws-2020"), "sites": ("Virginia,Dublin,Tokyo", "Virginia,Ohio,Oregon,Dublin"),
+    "topology": ("aws-2025", "aws-2020"), "sites": ("Virginia,Dublin,Tokyo", "Virginia,Tokyo,Oregon,Dublin"),
     "client_sites": ("Virginia=98,Tokyo=2", "Virginia=2,Tokyo=98", {"leader": "Virginia"}),
     "witnesses": ("none", "Oregon", FOUR), "learners": ("none", "Oregon", FOUR),
     "preferred_leaders": ("Virginia", "Tokyo", {"leader": "Virginia"}), "leader": ("best", "none"),
