@@ -51,7 +51,7 @@ NEMESIS = {"nemesis": {"kinds": ["slow-link", "pause"], "gap": "0.5 s"}}
 
 # fmt: off
 VALUES = {  # two values, and what the setting needs in order to matter
-    "topology": ("aws-2025", "aws-2020"), "sites": ("Virginia,Dublin,Tokyo", "Virginia,Tokyo,Oregon,Dublin"),
+    "topology": ("aws-2025", "aws-2020"), "sites": ("Virginia,Dublin,Tokyo", "Virginia,Ohio,Oregon,Dublin"),
     "client_sites": ("Virginia=98,Tokyo=2", "Virginia=2,Tokyo=98", {"leader": "Virginia"}),
     "witnesses": ("none", "Oregon", FOUR), "learners": ("none", "Oregon", FOUR),
     "preferred_leaders": ("Virginia", "Tokyo", {"leader": "Virginia"}), "leader": ("best", "none"),
@@ -113,6 +113,7 @@ HELD = {  # what the command must be given, because a study holds it equal
 LENGTHS = {"duration", "warmup", "least_samples"}
 """Without faults, these only decide how many samples a row has. A trial also ends by itself."""
 FOLLOWS = {
+    "sites": {"client_sites"},  # neither cluster has all the users of the other
     "workload": {"workload", "state_size"},  # its records are the state
     "workload.preset": {"workload", "state_size"},
     "read_percent": {"reads"},
