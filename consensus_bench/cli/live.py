@@ -12,6 +12,7 @@ from consensus_bench.cli.options import (
     changes_from_flags,
     flags_of,
     given,
+    given_flags,
     no_report_option,
     scenario_options,
 )
@@ -79,7 +80,8 @@ def command(
     quiet = flags.pop("quiet")
     no_report = flags.pop("no_report")
     source = read_scenario(scenario)
-    changes = changes_from_flags(flags)
+    of_trials = {name: flags.pop(name) for name in ("at", "restart_after")}
+    changes = changes_from_flags(flags) | Failover.stored(given_flags(of_trials), Failover.flag_of)
     if calibrate is None:
         ctx.exit(_run(source, changes, etcd, as_json, quiet, no_report))
     inputs = [Path(each) for each in (scenario, flags.get("profile")) if each]

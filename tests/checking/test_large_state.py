@@ -117,7 +117,9 @@ def test_a_protocol_without_copies_has_no_large_state():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["PaxosExecutesWithoutState", "SessionSkipsAWrite"])
+@pytest.mark.parametrize(
+    "name", [pytest.param("PaxosExecutesWithoutState", marks=pytest.mark.xslow), "SessionSkipsAWrite"]
+)
 def test_a_failed_schedule_is_shrunk_stored_and_replayed(name, tmp_path):
     broken = getattr(mutants, name)
     caught = first_hit(

@@ -41,7 +41,7 @@ def styles(protocol, fixed):
 def test_splits_follow_the_episodes_only_if_clients_count_replies():
     assert styles(CURP, Fixed(3)) == [Episodes] * 10 + [Splits] * 40 + [Comebacks] * 6
     assert styles(CURP, Fixed(2)) == [Episodes] * 10
-    assert styles("raft", Fixed(3)) == [Episodes] * 10 + [LateReads] * 6 + [Comebacks] * 6
+    assert styles("raft", Fixed(3)) == [Episodes] * 10 + [LateReads] * 6 + [Comebacks] * 6 + [Replacements] * 4
 
 
 @pytest.mark.parametrize("size", [3, 4, 5])

@@ -93,7 +93,7 @@ def test_a_reused_instance_number_is_minimized_to_a_trace() -> None:
 def test_a_replica_with_only_a_snapshot_is_not_taken_for_one_with_an_empty_log(seed: int) -> None:
     """In these schedules, a removed server holds only a snapshot. It would not vote for a server with a stale log."""
     verdict = with_schedules(Verdict(seed), draw("raft", seed), Fixed())
-    assert (verdict.property, verdict.schedules) == ("", 22)
+    assert (verdict.property, verdict.schedules) == ("", 26)
 
 
 @pytest.mark.parametrize("bug", ["ReportsPromiseAsVoteBallot", "RecoversAnyAcceptedValue", "LateRefusalLowersPromise"])

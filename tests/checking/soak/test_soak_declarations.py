@@ -77,6 +77,7 @@ def test_the_summary_lists_what_was_not_checked(tmp_path: Path) -> None:
     assert set(gaps.pop("liveness scenarios that no seed ran")) == LEADERLESS_KINDS
     assert gaps.pop("options that are not drawn") == ["skip_flush_ms"]
     assert gaps.pop("reads that no scenario served", ["log reads"]) == ["log reads"]
+    assert gaps.pop("commands that no scenario drew") == ["several keys"]
     assert all("cannot apply" in reason for reason in gaps)
     invariants = {"elections", "restarted leaders", "reads", "conflicts", "fresh instances", "current ballots"}
     others = invariants | {"isolated-leaseholder", "fault-during-copy"}

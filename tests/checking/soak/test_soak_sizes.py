@@ -19,7 +19,7 @@ def test_all_protocols_get_large_values_and_those_that_can_copy_it_a_state():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [6, 37, 65, 105, 113])
+@pytest.mark.parametrize("seed", [6, 37, 41, 105, 113])
 def test_mencius_recovers_from_crashes_and_losses_with_large_values(seed):
     scenario = draw("mencius", seed)
     verdict = run_scenario(scenario)

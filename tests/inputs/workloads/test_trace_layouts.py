@@ -332,7 +332,7 @@ SETTINGS = {
     "count_column": "none", "time_unit": "ms", "time_format": "%S", "time_resolution": 0, "max_gap": 0.5,
     "size_unit": 2, "max_size": "1KB", "operation_map": {"get": "swap", "*": "skip"}, "site_map": "*=Dublin",
     "key_pattern": r"\d,?", "row_filter": {"op": "put"}, "delimiter": "comma", "time_zone": "UTC",
-    "command_column": "issue_region",
+    "command_column": "issue_region", "key_list": "several",
 }  # fmt: skip
 
 
