@@ -16,6 +16,7 @@ from consensus_bench.checking.random_runs import (
     splits,
 )
 from consensus_bench.checking.random_runs.recorder import execution_of
+from consensus_bench.checking.random_runs.replacements import Replacements
 from consensus_bench.checking.soak.scenarios import Fixed, draw
 from consensus_bench.checking.soak.schedules import schedules
 from consensus_bench.protocols.common.flow_control import CHUNK_BYTES
