@@ -19,6 +19,8 @@ MANIFEST_FORMAT: Final = 3
 _SCENARIO_FORMATS: Final = {2: 2, 3: 4, 4: 5, 5: 5, 6: 6, 7: 7, 8: 8, 9: 8, 10: 9, 11: 10, 12: 11, 13: 12, 14: 13}
 """The format of the scenarios of release 0.N.0, by N. The later ones have ``_LAST_SCENARIO_FORMAT``."""
 _LAST_SCENARIO_FORMAT: Final = 14
+_LATER_SCENARIO_FORMATS: Final[Mapping[tuple[int, ...], int]] = {(0, 18): 15, (0, 19): 16}
+"""The same for the releases whose manifests have a later format than 1."""
 _FIRST_NEMESIS_KINDS: Final = [
     "crash",
     "torn-crash",
@@ -59,6 +61,8 @@ def migrate_manifest(stored: Mapping[str, Any]) -> Data:
     the options that did not exist yet, or had another default, by shipped protocol.
     """
     stored = data_with_units(stored)
+    if stored.get("format") in (2, 3) and _release(stored) in _LATER_SCENARIO_FORMATS:
+        stored = {**stored, "former_options": former_options(_LATER_SCENARIO_FORMATS[_release(stored)])}
     if stored.get("format") == 2:
         return {**stored, "format": MANIFEST_FORMAT}
     if stored.get("format") != 1:
