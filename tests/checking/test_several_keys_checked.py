@@ -30,8 +30,9 @@ def test_schedules_catch_a_protocol_that_orders_by_the_first_key(protocol):
 
 @pytest.mark.parametrize("protocol", [mutants.IgnoresReadKeys, slow(mutants.TakesWrittenKeysForRead)])
 def test_schedules_catch_a_protocol_that_mistakes_the_kind_of_a_key(protocol):
-    caught = next(filter(None, (violation_in(protocol, seed, style=Episodes, keys_per_command=3) for seed in range(9))))
-    assert HINT in caught.first_line
+    runs = (violation_in(protocol, seed, style=Episodes, keys_per_command=3) for seed in range(9))
+    caught = next(filter(None, runs), None)
+    assert caught and HINT in caught.first_line
 
 
 @pytest.mark.parametrize("name", ["IgnoresReadKeys", slow("TakesWrittenKeysForRead")])

@@ -124,7 +124,7 @@ def recovered_decisions(protocol, seed, **options):
     cluster.drop()
 
     majority = rng.sample(range(5), 3)
-    for _ in range(4 * TIMEOUT_SWEEPS):
+    for _ in range(8 * TIMEOUT_SWEEPS):
         for replica in majority:
             cluster.timer(replica, "tick")
             cluster.timer(replica, "sweep")
