@@ -137,10 +137,11 @@ def failed_per_run(runs: LatencyRuns, protocol: str) -> float:
 
 
 def _outage_row(runs: LatencyRuns, key: str, label: str, longest_ms: Mapping[str, float]) -> Row:
-    """The longest wait omits the requests that still wait. A site that is only late may yet recover."""
+    """A longest wait or gap omits the requests that still wait. A site that is only late may yet recover."""
     cells = {}
     for name, ms in longest_ms.items():
-        is_open = key == "longest_wait_ms" and runs.total(name, "unanswered") > 0
+        is_stand_in = key == "longest_wait_ms" or math.isnan(runs.most(name, "outage_ms"))
+        is_open = is_stand_in and runs.total(name, "unanswered") > 0
         cells[name] = (Estimate(ms, is_least=is_open),)
     is_any_stuck = any(has_stuck_site(runs, name) for name in runs.protocols)
     words = {math.inf: "no recovery" if is_any_stuck else "to the end"}

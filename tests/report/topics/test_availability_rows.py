@@ -66,8 +66,8 @@ def test_one_site_is_enough_to_show_the_availability(cells, expected):
 
 
 def test_an_outage_is_the_longest_of_any_run_and_failed_requests_are_those_of_one():
-    runs = runs_with(silence_ms=[1100, 1500, 1200], unanswered=[0, 1, 0], given_up=[1, 2, 3], leader_changes=[1, 2, 0])
-    runs = changed(runs, "site == 'b'", silence_ms=4000, in_time_share=0.5)
+    runs = runs_with(outage_ms=[1100, 1500, 1200], unanswered=[0, 1, 0], given_up=[1, 2, 3], leader_changes=[1, 2, 0])
+    runs = changed(runs, "site == 'b'", outage_ms=4000, in_time_share=0.5)
     row = availability_row(runs)
     assert values([row], "raft") == {
         "in_time_share": 1, "outage_ms": 1500, "site_outage_ms": 4000, "failed": 1 / 3, "given_up": 6,
