@@ -73,6 +73,8 @@ def test_a_choice_that_no_setting_expresses_gets_a_line(data, notes):
     assert [len(migrate_scenario({"version": version, **data}).notes) for version in (15, 16)] == [notes, 0]
 
 
-def test_a_manifest_of_format_2_changes_only_its_number():
+def test_a_manifest_of_format_2_gains_only_its_former_options():
     stored = {"format": 2, "code": {"version": "0.18.0"}, "scenario": {"faults": ["crash:leader@5"]}}
-    assert migrate_manifest(stored) == stored | {"format": MANIFEST_FORMAT}
+    found = migrate_manifest(stored)
+    assert found.pop("former_options")["epaxos"] == {"trailing_entries": 0}
+    assert found == stored | {"format": MANIFEST_FORMAT}
