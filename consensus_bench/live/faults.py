@@ -76,7 +76,7 @@ class Injector:
         if isinstance(fault, Partition):
             target, undo = self._partition(fault, rng)
         else:
-            chosen = choose(selectors[0], cluster.sites, cluster.leader, rng, cluster.settings.learners)
+            chosen = choose(selectors[0], cluster.sites, cluster.leader, rng, cluster.settings.geography.learners)
             members = [member for member in chosen if member in cluster.processes]
             if isinstance(fault, Crash):
                 target, undo = self._crash(members, fault.clients)

@@ -40,11 +40,17 @@ def test_learners_are_chosen_only_by_name_or_as_any_replica(target, size, among)
     assert set().union(*chosen) == among
 
 
-@pytest.mark.parametrize(("protocol", "count"), [("raft", 2), ("multi-paxos", 2), ("epaxos", 4)])
-def test_a_protocol_without_learners_has_followers_at_their_sites(protocol, count):
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos", "epaxos"])
+def test_the_sites_of_learners_are_spared_even_where_they_vote(protocol):
     faults = ["pause:followers@0.5+0.1", "slow-link:leader|followers@0.7+0.1"]
     paused, slowed = fault_log(protocol, learners=SITES[3:], faults=faults, duration=1.1)
-    assert paused.target.split(",") == slowed.target.split(" | ")[1].split(",") == SITES[1 : 1 + count]
+    assert paused.target.split(",") == slowed.target.split(" | ")[1].split(",") == SITES[1:3]
+
+
+@pytest.mark.parametrize("target", ["follower", "minority", "majority"])
+def test_a_random_target_is_the_same_with_and_without_the_role_of_learner(target):
+    given = {"learners": SITES[1:3], "faults": [f"pause:{target}@0.5+0.1"], "duration": 1.1}
+    assert fault_log("raft", **given)[0].target == fault_log("epaxos", **given)[0].target
 
 
 @pytest.mark.parametrize(
