@@ -1,4 +1,4 @@
-"""Example processes (docs/workloads.md). Run one with ``--process consensus_bench.examples:NAME``."""
+"""Example processes (docs/guide/workloads.md). Run one with ``--process consensus_bench.examples:NAME``."""
 
 import math
 

@@ -23,7 +23,7 @@
 # It accompanies sections 2 and 3 of Lamport's *Paxos Made Simple* (2001). To run it, install the package into the
 # kernel's environment with `pip install .` in a clone. Every cell can be edited and run again.
 #
-# Each part also has a level in [the game](../docs/play.md), in which you find the execution yourself.
+# Each part also has a level in [the game](../docs/guide/play.md), in which you find the execution yourself.
 
 # %%
 import os
@@ -52,7 +52,7 @@ from consensus_bench.protocols.multi_paxos import MultiPaxos
 # chosen. First, look at a run in which nothing goes wrong. The player opens at its end: press the play button, or click
 # the player and use the arrow keys. Each card shows a replica's ballot, its accepted value and its disk.
 #
-# **Play** [intact Paxos](../docs/play.md#levels): `consensus-bench break --play basic-paxos`
+# **Play** [intact Paxos](../docs/guide/play.md#levels): `consensus-bench break --play basic-paxos`
 
 # %%
 view("basic-paxos")
@@ -106,7 +106,7 @@ view(network)
 # likely with a randomized backoff or a leader. `network.drop(0, 1, "Accept")` loses a message, and `network.crash(1)`
 # restarts a replica from its disk.
 #
-# **Play** [level 4, Duel](../docs/play.md#levels): `consensus-bench break --play dueling-proposers`
+# **Play** [level 4, Duel](../docs/guide/play.md#levels): `consensus-bench break --play dueling-proposers`
 #
 # A tempting alternative is to stop rejecting late proposals. **Predict:** what does that cost?
 
@@ -170,7 +170,7 @@ explore(VolatilePromise, crashes=1, **small)
 #
 # </details>
 #
-# **Play** [level 3, Lost promise](../docs/play.md#levels): `consensus-bench break --play promise-not-on-disk`
+# **Play** [level 3, Lost promise](../docs/guide/play.md#levels): `consensus-bench break --play promise-not-on-disk`
 #
 # ## 3. The leader transition
 #
@@ -244,7 +244,7 @@ explore(AdoptsFirstReport, **three_ballots)
 #
 # </details>
 #
-# **Play** [level 2, Own value](../docs/play.md#levels), and then level 5 for Multi-Paxos:
+# **Play** [level 2, Own value](../docs/guide/play.md#levels), and then level 5 for Multi-Paxos:
 # `consensus-bench break --play own-value`, `consensus-bench break --play new-leader-own-value`
 #
 # ## Exercises

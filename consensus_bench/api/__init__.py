@@ -1,4 +1,4 @@
-"""The Python API (docs/api.md). The package ``consensus_bench`` exports the same names.
+"""The Python API (docs/reference/api.md). The package ``consensus_bench`` exports the same names.
 
 Each name is imported on first use, so that importing the package stays fast.
 """

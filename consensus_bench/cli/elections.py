@@ -19,8 +19,8 @@ from consensus_bench.scenario.elections import Elections
 def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: bool, **flags: Any) -> None:
     """Measure the time from the leader's failure until a candidate has a majority.
 
-    In Raft this is a majority of votes, and in Multi-Paxos a majority of promises. docs/failover.md has the details.
-    SCENARIO is a TOML file of settings, such as the one that an earlier run wrote. Flags override it.
+    In Raft this is a majority of votes, and in Multi-Paxos a majority of promises. docs/guide/failover.md has the
+    details. SCENARIO is a TOML file of settings, such as the one that an earlier run wrote. Flags override it.
 
     \b
     consensus-bench elections --down 2 --runs 10000

@@ -22,7 +22,7 @@ def command(
 ) -> None:  # fmt: skip
     """Simulate published experiments and compare the results with the published values.
 
-    NAME selects a built-in experiment, and FILE defines your own (see docs/reproduce.md). Without arguments, the
+    NAME selects a built-in experiment, and FILE defines your own (see docs/guide/reproduce.md). Without arguments, the
     command lists the built-in experiments. A run writes reproduce.csv, a report with plots, and each case as a scenario
     whose settings you can change.
 

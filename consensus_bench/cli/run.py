@@ -45,8 +45,8 @@ def command(
 ) -> None:
     """Run a scenario file (TOML), or replay a trace (JSON) written by `explore`, `soak` or `break`.
 
-    A scenario's keys are the flag names with underscores (docs/scenarios.md), and flags override the file. Every
-    benchmark saves its settings as scenario.toml. A file runs as a comparison unless its kind is "throughput",
+    A scenario's keys are the flag names with underscores (docs/reference/scenarios.md), and flags override the file.
+    Every benchmark saves its settings as scenario.toml. A file runs as a comparison unless its kind is "throughput",
     "failover" or "elections". With a [vary] table, it runs as a study.
     """
     if scenario.suffix != ".json":

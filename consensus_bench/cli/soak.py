@@ -43,7 +43,7 @@ def command(ctx: click.Context, /, protocol: str, strict: bool, as_json: bool, q
 
     Each seed determines the sites, cluster size, load, protocol options and faults; --replicas and --set override
     them. After the temporary faults end, a majority is up and connected, and it must converge and serve requests. For
-    each seed, the command also tests random interleavings of messages and timers. docs/soak.md has the details.
+    each seed, the command also tests random interleavings of messages and timers. docs/guide/soak.md has the details.
 
     Each violation is printed on standard error when its seed finishes, even with --quiet or --json. A failure is
     minimized to a scenario (FILE.toml) or a trace (FILE.json). Pass that file to replay the failure.

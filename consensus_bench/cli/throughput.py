@@ -11,7 +11,7 @@ from consensus_bench.scenario.throughput import Throughput
 
 _HELP = {
     "faults": "Inject a fault into each run of the search, but not into the latency sweep (repeatable; see "
-    "docs/faults.md). Use a fault that lasts for the whole run.",
+    "docs/reference/faults.md). Use a fault that lasts for the whole run.",
     "limits": "Exit with status 1 if this limit is violated (repeatable). For example, max_throughput_ops=10000 is a "
     "minimum throughput, and cpu_us_per_op=100 is a maximum CPU time.",
     "no_sweeps": "Find only the maximum throughput; do not measure latency at lower loads.",

@@ -1,4 +1,7 @@
-"""Kinds of experiment that consist of one function and one table (docs/architecture.md#a-kind-of-experiment)."""
+"""Kinds of experiment that consist of one function and one table.
+
+See docs/internals/architecture.md#a-kind-of-experiment.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path

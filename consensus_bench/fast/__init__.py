@@ -1,1 +1,1 @@
-"""The optional compiled engine: its build, its loader and its event queue (docs/architecture.md#engines)."""
+"""The optional compiled engine: its build, its loader and its event queue (docs/internals/architecture.md#engines)."""

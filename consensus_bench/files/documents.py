@@ -1,4 +1,4 @@
-"""Reads text files within limits on their size and nesting (docs/cli.md)."""
+"""Reads text files within limits on their size and nesting (docs/reference/cli.md)."""
 
 import os
 from pathlib import Path

@@ -21,7 +21,10 @@ _MIN_WRITES: Final = 10
 """Chance alone can give a key of a sample fewer writes than this."""
 _ALL_BATCHES: Final = 0.99
 IN_BURSTS: Final = 1.25
-"""If all batches conflict, a light load can understate their CPU time by this factor (docs/throughput.md#accuracy)."""
+"""If all batches conflict, a light load can understate their CPU time by this factor.
+
+See docs/guide/throughput.md#accuracy.
+"""
 
 
 def all_batches_conflict(hot_share: float, batch_size: float) -> bool:

@@ -15,7 +15,10 @@ DISK: Final = RESOURCES_THAT_LIMIT["disk_bandwidth"]
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """The bottleneck's capacity and cost per operation. docs/output.md describes the fields, which are columns."""
+    """The bottleneck's capacity and cost per operation.
+
+    docs/reference/output.md describes the fields, which are columns.
+    """
 
     bottleneck_us_per_op: float | None = None
     message_us_per_op: float | None = None
@@ -47,7 +50,10 @@ SITE_SEPARATOR: Final = "|"
 
 
 class Maximum(NamedTuple):
-    """The result of one search, or the mean of a protocol's searches. docs/output.md describes the columns."""
+    """The result of one search, or the mean of a protocol's searches.
+
+    docs/reference/output.md describes the columns.
+    """
 
     max_throughput_ops: Annotated[float, Column(RATE, "Max throughput", section="Throughput", digits=0)]
     bottleneck: str

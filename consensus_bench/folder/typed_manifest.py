@@ -223,7 +223,7 @@ class RecordedLive(msgspec.Struct, frozen=True):
 
 
 class Manifest(msgspec.Struct, frozen=True):
-    """The settings and the outcome of a run. docs/output.md describes the fields."""
+    """The settings and the outcome of a run. docs/reference/output.md describes the fields."""
 
     kind: str = "compare"
     name: str = ""

@@ -1,1 +1,4 @@
-"""Runs a consensus implementation in another program, its *host*, as a protocol. docs/hosts.md has the interface."""
+"""Runs a consensus implementation in another program, its *host*, as a protocol.
+
+docs/guide/hosts.md has the interface.
+"""

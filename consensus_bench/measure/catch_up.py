@@ -1,4 +1,4 @@
-"""How long a replica takes to catch up after a fault (docs/measures.md#catching-up).
+"""How long a replica takes to catch up after a fault (docs/guide/measures.md#catching-up).
 
 The watcher only reads what the verifier has recorded, so it treats all protocols alike and leaves the run unchanged.
 giving_up.py decides whether a replica never will catch up, and prolonging.py makes a trial wait for one that may.

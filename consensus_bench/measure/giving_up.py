@@ -1,4 +1,4 @@
-"""Decides that a replica will never catch up (docs/measures.md#catching-up)."""
+"""Decides that a replica will never catch up (docs/guide/measures.md#catching-up)."""
 
 from typing import Final, NamedTuple
 

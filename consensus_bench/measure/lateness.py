@@ -1,4 +1,7 @@
-"""The late requests of a site after a fault, and for how long they stand (docs/measures.md#the-verdict-on-a-fault)."""
+"""The late requests of a site after a fault, and for how long they stand.
+
+See docs/guide/measures.md#the-verdict-on-a-fault.
+"""
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 

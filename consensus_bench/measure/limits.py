@@ -1,4 +1,4 @@
-"""Checks a finished run against ``--limit`` thresholds, for use in CI (docs/ci.md)."""
+"""Checks a finished run against ``--limit`` thresholds, for use in CI (docs/guide/ci.md)."""
 
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping

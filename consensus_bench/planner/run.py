@@ -1,4 +1,4 @@
-"""The experiment of ``plan`` (docs/planning.md), and its folder."""
+"""The experiment of ``plan`` (docs/guide/planning.md), and its folder."""
 
 from collections.abc import Callable
 from functools import partial

@@ -153,9 +153,9 @@ class Search(msgspec.Struct, frozen=True):
 
     ``best`` ranks the top deployments of each protocol family by the objective. ``front`` is each family's Pareto front
     over four metrics: the objective, the objective after a failure, the mean latency and the slowest site's latency.
-    Both lists start with the recommended deployment (docs/planning.md). ``by_size`` has each family's best deployment
-    of each number of voters that can meet the constraints. ``considered_by_family`` counts the deployments of the
-    families in ``best``.
+    Both lists start with the recommended deployment (docs/guide/planning.md). ``by_size`` has each family's best
+    deployment of each number of voters that can meet the constraints. ``considered_by_family`` counts the deployments
+    of the families in ``best``.
     """
 
     best: list[Deployment]

@@ -1,4 +1,7 @@
-"""Heartbeat intervals and election timeouts for a deployment, following etcd's tuning guide (docs/planning.md)."""
+"""Heartbeat intervals and election timeouts for a deployment, following etcd's tuning guide.
+
+See docs/guide/planning.md.
+"""
 
 import math
 from collections.abc import Sequence

@@ -1,1 +1,1 @@
-"""Simulates published experiments and compares the results with the published values (docs/reproduce.md)."""
+"""Simulates published experiments and compares the results with the published values (docs/guide/reproduce.md)."""

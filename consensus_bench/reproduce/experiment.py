@@ -71,7 +71,7 @@ class Case(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Experiment(msgspec.Struct, frozen=True, kw_only=True):
-    """The contents of an experiment file. docs/reproduce.md describes each key."""
+    """The contents of an experiment file. docs/guide/reproduce.md describes each key."""
 
     version: int
     title: Text

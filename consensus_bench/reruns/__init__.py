@@ -1,1 +1,1 @@
-"""Reruns parts of a finished comparison, and turns them into scenes for the player (docs/player.md)."""
+"""Reruns parts of a finished comparison, and turns them into scenes for the player (docs/guide/player.md)."""

@@ -1,4 +1,4 @@
-"""Resolves the sites of witnesses, learners and preferred leaders to replica numbers (docs/options.md).
+"""Resolves the sites of witnesses, learners and preferred leaders to replica numbers (docs/guide/options.md).
 
 A protocol has a role if its options have a field of that name and of the type ``tuple[int, ...]``. Otherwise it runs a
 full voter at that site.

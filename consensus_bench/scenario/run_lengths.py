@@ -1,4 +1,6 @@
-"""Sets the lengths of runs and the samples of quiet sites, from the scenario alone (docs/scenarios.md#run-lengths).
+"""Sets the lengths of runs and the samples of quiet sites, from the scenario alone.
+
+See docs/reference/scenarios.md#run-lengths.
 
 A comparison is measured until it has its samples. If a fault, a trace or the user fixes its length, it gets more seeds
 instead.

@@ -1,4 +1,4 @@
-"""The scenario: every setting that a comparison depends on (docs/scenarios.md).
+"""The scenario: every setting that a comparison depends on (docs/reference/scenarios.md).
 
 Flags, keywords and TOML files all produce this structure. ``fields`` explains how a setting is declared.
 """
@@ -88,7 +88,9 @@ def _show_seeds(seeds: tuple[int, ...]) -> str:
 
 
 class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The settings of a comparison, under the names that saved files use. docs/scenarios.md describes each one.
+    """The settings of a comparison, under the names that saved files use.
+
+    docs/reference/scenarios.md describes each one.
 
     Durations are simulated seconds unless the name ends in ``_ms``. Empty ``sites`` select the topology's default
     sites, and empty sweep levels turn that sweep off.
@@ -127,16 +129,17 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         parse=flag_values.names, fixed="every protocol runs at every combination; list them with --protocols",
         always_saved=True)] = shared.DEFAULT_PROTOCOLS
     workload: Annotated[Workload, Setting(
-        "Use a built-in workload, a trace (CSV or Parquet) or a YCSB properties file (docs/workloads.md). Adjust it "
-        "with --set workload.KEY=VALUE.", "NAME|FILE", "Load", accepts="str | Path | Mapping[str, Any]",
+        "Use a built-in workload, a trace (CSV or Parquet) or a YCSB properties file (docs/guide/workloads.md). "
+        "Adjust it with --set workload.KEY=VALUE.", "NAME|FILE", "Load", accepts="str | Path | Mapping[str, Any]",
         default_text="conflict", always_saved=True, entry_needs=conditions.WORKLOAD_NEEDS)] = DEFAULT_WORKLOAD
     state_size: Annotated[int | None, Setting(
-        "Start each replica with this much data, such as 2GB. A replica that lacks it must copy it (docs/state.md).",
+        "Start each replica with this much data, such as 2GB. A replica that lacks it must copy it "
+        "(docs/guide/state.md).",
         "BYTES", "Load", accepts="int | str", parse=parse_state_size, least=0, most=MAX_STATE_BYTES, is_derived=True,
         default_text="the preloaded records of YCSB or of workload.records, otherwise 0")] = None
     profile: Annotated[str | Profile, Setting(
-        "Use this hardware profile of CPU, NIC and disk overhead (docs/scenarios.md#profiles). Adjust it with --set "
-        "profile.KEY=VALUE.", "NAME|FILE", "Cluster", accepts="str | Path | Profile | Mapping[str, Any]",
+        "Use this hardware profile of CPU, NIC and disk overhead (docs/reference/scenarios.md#profiles). Adjust it "
+        "with --set profile.KEY=VALUE.", "NAME|FILE", "Cluster", accepts="str | Path | Profile | Mapping[str, Any]",
         always_saved=True, entry_needs=conditions.PROFILE_NEEDS)] = DEFAULT_PROFILE
     # The default of 2% lies between the jitter measured with pings and that measured with TCP connections. As one-way
     # coefficients of variation, the ICMP pings of aws-2020 give 0.43% (median of 342 pairs; 90th percentile 1.6%), and
@@ -205,7 +208,7 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         group="Sweeps", fixed=_NO_SWEEPS, needs=(conditions.BEST_SITES,))] = 0.0
     least_samples: Annotated[float | None, Setting(
         "Raise a tiny share of the load until its site sends this many operations per run, but to at most a tenth of "
-        "the mean share (docs/workloads.md#quiet-sites).", "COUNT", "Load", least=0, is_derived=True,
+        "the mean share (docs/guide/workloads.md#quiet-sites).", "COUNT", "Load", least=0, is_derived=True,
         default_text="2, or what the limits need", fixed="every combination gets the same")] = None
     options: Annotated[dict[str, dict[str, Any]], Setting(
         'Set protocol options, by protocol label. The label "*" applies to every protocol that has the option. Python '
@@ -213,20 +216,20 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         fixed="name an option, as in raft.batch_size", always_saved=True)] = msgspec.field(default_factory=dict)
     saturated_presets: Annotated[tuple[str, ...], Setting(
         "Give these presets the options that their systems use under load, such as batching for raft-etcd "
-        "(docs/throughput.md#presets).", "NAME,...", "Protocols", parse=flag_values.names_or_none, is_derived=True,
-        default_text="those that the load saturates", fixed="name the option, as in raft-etcd.batch_size",
-        needs=(conditions.LISTED_PRESET,))] = ()
+        "(docs/guide/throughput.md#presets).", "NAME,...", "Protocols", parse=flag_values.names_or_none,
+        is_derived=True, default_text="those that the load saturates",
+        fixed="name the option, as in raft-etcd.batch_size", needs=(conditions.LISTED_PRESET,))] = ()
     faults: Annotated[tuple[AnyFault, ...], Setting(
-        "Inject a fault (repeatable; see docs/faults.md). Sweeps run without it. For example, crash:leader@10+5 "
-        "crashes the leader at 10 s and restarts it 5 s later.", "KIND:TARGET@AT+DURATION", "Faults", common=True,
-        repeated="fault", accepts=FAULT_TYPES, show=fault_line)] = ()
+        "Inject a fault (repeatable; see docs/reference/faults.md). Sweeps run without it. For example, "
+        "crash:leader@10+5 crashes the leader at 10 s and restarts it 5 s later.", "KIND:TARGET@AT+DURATION",
+        "Faults", common=True, repeated="fault", accepts=FAULT_TYPES, show=fault_line)] = ()
     nemesis: Annotated[Nemesis | None, Setting(
         "Inject random faults of these kinds; 'safe' selects kinds that a crash-tolerant protocol must survive. Adjust "
         "them with --set nemesis.KEY=VALUE.", "safe|KIND,...", "Faults",
         accepts="str | Sequence[str] | Nemesis | Mapping[str, Any]", parse=_parse_kinds)] = None
     processes: Annotated[tuple[str, ...], Setting(
-        "Add your own SimPy process (repeatable; see docs/workloads.md). Sweeps run without it.", "FILE.py:FUNCTION",
-        "Faults", repeated="process", accepts="Sequence[str | Process]")] = ()
+        "Add your own SimPy process (repeatable; see docs/guide/workloads.md). Sweeps run without it.",
+        "FILE.py:FUNCTION", "Faults", repeated="process", accepts="Sequence[str | Process]")] = ()
     jobs: Annotated[int, shared.JOBS] = 0
     out: Annotated[str, shared.OUT] = ""
     limits: Annotated[tuple[str, ...], shared.LIMITS] = ()
@@ -241,15 +244,15 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
         replace(shared.CONFLICT, into="workload.conflict"),
         Setting("Set the skew of Zipfian keys: the key of rank k has a weight of 1/k^CONSTANT.", "CONSTANT", "Load",
                 default_text="0.99", key="zipf_constant", type=float, into="workload.zipf_constant"),
-        Setting("Give each command this many distinct keys (docs/workloads.md).",
+        Setting("Give each command this many distinct keys (docs/guide/workloads.md).",
                 "COUNT", "Load", default_text="1", key="keys_per_command", type=int, into="workload.keys_per_command"),
         Setting("Let a writing command write only this many of its keys, and read the others.",
                 "COUNT", "Load", default_text="all", key="written_keys", type=int, into="workload.written_keys"),
-        Setting("Direct this share of each client's operations to keys whose home is its site (docs/groups.md).",
+        Setting("Direct this share of each client's operations to keys whose home is its site (docs/guide/groups.md).",
                 "PERCENT", "Load", default_text="keys have no home", key="locality", type=float,
                 into="workload.locality"),
-        Setting("Run this many groups of each protocol NAME+groups (docs/groups.md). Without --protocols, this adds "
-                "raft+groups.", "COUNT", "Protocols", default_text="25", key="groups", type=int,
+        Setting("Run this many groups of each protocol NAME+groups (docs/guide/groups.md). Without --protocols, this "
+                "adds raft+groups.", "COUNT", "Protocols", default_text="25", key="groups", type=int,
                 into="options.*.groups"),
         Setting("Lead the groups from all sites in turn, from --leader, or from the home of their keys.", "",
                 "Protocols", default_text="spread", key="leaders", type=Literal["spread", "one-site", "home"],

@@ -1,4 +1,4 @@
-"""Reads and writes scenario files (docs/scenarios.md#saved-scenarios).
+"""Reads and writes scenario files (docs/reference/scenarios.md#saved-scenarios).
 
 A saved file has the given settings, then the table ``resolved`` with all settings of its run, and then the ``defaults``
 of the protocols. Two checksums in ``resolved`` reveal whether that table, or the rest, has been edited.

@@ -29,7 +29,8 @@ ROUTE: Final = Setting(
     "", "Cluster", always_saved=True, needs=(conditions.FORWARDING, conditions.ONE_CONTACT))
 WITNESSES: Final = Setting(
     "Make the replicas at these sites witnesses, which vote but serve no clients and do not keep the leadership "
-    "(docs/options.md).", "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none", accumulates=True)
+    "(docs/guide/options.md).", "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none",
+    accumulates=True)
 LEARNERS: Final = Setting(
     "Make the replicas at these sites learners (read replicas), which serve clients but neither vote nor lead.",
     "SITE,...", "Cluster", parse=flag_values.names_or_none, default_text="none", accumulates=True)

@@ -46,7 +46,9 @@ def check_locations(topology: Topology, sites: Sequence[str], min_km: float) -> 
     """Raise ``ConfigError`` if ``min_km`` applies, and the location of one of ``sites`` is unknown."""
     if min_km and (unknown := [site for site in sites if topology.place(site) is None]):
         named = unknown[0] + (f" and {len(unknown) - 1} more" if unknown[1:] else "")
-        raise ConfigError(f"--min-distance {min_km:g}: the table has no location for {named} (docs/input-formats.md)")
+        raise ConfigError(
+            f"--min-distance {min_km:g}: the table has no location for {named} (docs/reference/input-formats.md)"
+        )
 
 
 def fibre_floor_ms(a: Location, b: Location) -> float:

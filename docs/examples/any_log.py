@@ -1,4 +1,4 @@
-"""Raft without its election restriction, as an exercise for the model checker (docs/exploring.md#attacks)."""
+"""Raft without its election restriction, as an exercise for the model checker (docs/guide/exploring.md#attacks)."""
 
 from typing import Any
 

@@ -2,7 +2,7 @@
 
     python docs/examples/headroom.py FOLDER
 
-docs/architecture.md explains what the kind gets for free.
+docs/internals/architecture.md explains what the kind gets for free.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""A minimal Raft with leader election and log replication (docs/adding-a-protocol.md)."""
+"""A minimal Raft with leader election and log replication (docs/guide/adding-a-protocol.md)."""
 
 from consensus_bench.contract import NOOP, Command, Entry, Message, Replica, View, ns
 from consensus_bench.protocols.common.quorums import majority

@@ -1,4 +1,4 @@
-"""A minimal Raft as a host (docs/hosts.md). It uses only the standard library, as a model for other languages."""
+"""A minimal Raft as a host (docs/guide/hosts.md). It uses only the standard library, as a model for other languages."""
 
 import json
 import sys

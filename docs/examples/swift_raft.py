@@ -1,4 +1,6 @@
-"""SwiftPaxos' client protocol on a Raft log: an example of responses before the commit (docs/adding-a-protocol.md).
+"""SwiftPaxos' client protocol on a Raft log: an example of responses before the commit.
+
+See docs/guide/adding-a-protocol.md.
 
 This is a variant of SwiftPaxos (Ryabinin, Gotsman and Sutra, NSDI 2024). It omits the paper's dependency graph and its
 recovery, so the paper's proof does not cover it. It has no snapshots, disk repair or membership changes.

@@ -1,7 +1,7 @@
 """Lamport's specification of Paxos (Paxos.tla of the TLA+ examples), enumerated: 3 acceptors and their majorities.
 
 A state is each acceptor's (maxBal, maxVBal, maxVal) and the set of all messages sent. Values are 0 and
-1, ballots count from 0; -1 is "none". docs/spec/Paxos.tla is the same specification in TLA+.
+1, ballots count from 0; -1 is "none". docs/internals/spec/Paxos.tla is the same specification in TLA+.
 """
 
 from collections.abc import Iterator

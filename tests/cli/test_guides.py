@@ -37,7 +37,7 @@ class Started(BaseException):
 
 
 def page(name):
-    return (ROOT / "docs" / f"{name}.md").read_text(encoding="utf-8")
+    return next(ROOT.glob(f"docs/*/{name}.md")).read_text(encoding="utf-8")
 
 
 def commands(name):

@@ -1,4 +1,4 @@
-"""docs/output.md documents every file and column that a command writes."""
+"""docs/reference/output.md documents every file and column that a command writes."""
 
 import re
 import shlex
@@ -20,7 +20,7 @@ from consensus_bench.folder.throughput import CAPACITY_COLUMNS
 from consensus_bench.live.deviation import COLUMNS as DEVIATION
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs/output.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs/reference/output.md").read_text(encoding="utf-8")
 
 
 def sections(text, marker):

@@ -96,7 +96,7 @@ def test_the_citation_names_the_current_version() -> None:
 
 
 def test_the_picture_of_the_plan_follows_the_command_that_made_it() -> None:
-    before, _ = (ROOT / "docs/planning.md").read_text(encoding="utf-8").split("](pictures/plan.png)")
+    before, _ = (ROOT / "docs/guide/planning.md").read_text(encoding="utf-8").split("](../pictures/plan.png)")
     assert tuple(shlex.split(COMMAND.findall(before)[-1])) == pictures.PLAN
 
 

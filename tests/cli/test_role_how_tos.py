@@ -1,4 +1,4 @@
-"""The examples of roles in docs/options.md have the results that the page describes."""
+"""The examples of roles in docs/guide/options.md have the results that the page describes."""
 
 import re
 import shlex
@@ -17,7 +17,7 @@ from consensus_bench.scenario.resolve import prepare
 from consensus_bench.scenario.scenario import make_scenario
 
 pytestmark = pytest.mark.slow
-PAGE = (Path(__file__).parents[2] / "docs" / "options.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[2] / "docs/guide/options.md").read_text(encoding="utf-8")
 
 
 @pytest.fixture

@@ -42,7 +42,7 @@ def _wheel(target: Path) -> None:
     package = target / "consensus_bench"
     texts = (path.read_text(encoding="utf-8") for suffix in ("py", "j2") for path in package.rglob(f"*.{suffix}"))
     pages = {page for text in texts for page in re.findall(r"(?<![\w/])docs/[\w/-]+\.\w+", text)}
-    assert "docs/faults.md" in pages
+    assert "docs/reference/faults.md" in pages
     assert [page for page in pages if not (package / "_manual" / page).is_file()] == []
     _check_links(package)
     [information] = target.glob("*.dist-info")
@@ -60,7 +60,12 @@ def _check_links(package: Path) -> None:
         for target in re.findall(r'(?:\]\(|src="|srcset=")(?!https?:)([^)#"\s]+)', page.read_text(encoding="utf-8"))
     }
     assert [link for link in links if not link.exists()] == []
-    for path in ("protocols/raft/core.py", "_topologies/README.md", "_manual/README.md", "_manual/docs/cli.md"):
+    for path in (
+        "protocols/raft/core.py",
+        "_topologies/README.md",
+        "_manual/README.md",
+        "_manual/docs/reference/cli.md",
+    ):
         assert (package / path).resolve() in links
     assert "`results/README.md`" in (package / "_manual/docs/README.md").read_text(encoding="utf-8")
 

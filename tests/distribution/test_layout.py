@@ -19,7 +19,7 @@ def test_file_names_are_unique_across_folders():
 
 
 def test_only_one_module_reaches_the_api_through_the_package():
-    """The import linter does not see this route (docs/architecture.md)."""
+    """The import linter does not see this route (docs/internals/architecture.md)."""
     package = Path(__file__).parents[2] / "consensus_bench"
     below_api = [file for file in package.rglob("*.py") if file.relative_to(package).parts[0] not in ("api", "cli")]
     users = [file.name for file in below_api if IMPORTS_THE_PACKAGE.search(file.read_text(encoding="utf-8"))]

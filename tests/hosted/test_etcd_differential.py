@@ -1,4 +1,4 @@
-"""``raft-etcd`` agrees with etcd's own Raft library. docs/validation.md lists the differences that remain."""
+"""``raft-etcd`` agrees with etcd's own Raft library. docs/internals/validation.md lists the differences that remain."""
 
 import pandas as pd
 import pytest

@@ -1,4 +1,4 @@
-"""Written schedules for the shipped hosts, and the findings of docs/library-bugs.md."""
+"""Written schedules for the shipped hosts, and the findings of docs/internals/library-bugs.md."""
 
 import pytest
 from hosted_clusters import ALL, READS, WRITES, cluster, elect

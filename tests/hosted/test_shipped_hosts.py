@@ -102,7 +102,7 @@ def test_files_do_not_depend_on_the_number_of_jobs(library, tmp_path):
 def test_the_guide_compares_two_releases_of_a_library(library, tmp_path):
     library("lib-etcd-raft@3.6.0")
     library("lib-etcd-raft")
-    guide = (Path(__file__).parents[2] / "docs" / "hosts.md").read_text(encoding="utf-8")
+    guide = (Path(__file__).parents[2] / "docs/guide/hosts.md").read_text(encoding="utf-8")
     [command] = re.findall(r"^ {4}consensus-bench (.*@.*)", guide, re.MULTILINE)
     light = ("--runs", 1, "--clients", 1, "--duration", 2, "--jobs", 1, "--out", tmp_path)
     assert invoke(*command.split(), *light).exit_code == 0

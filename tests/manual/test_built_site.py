@@ -53,7 +53,7 @@ def first_result(tab, query):
 def test_the_search_finds_the_page_for_a_task_first(site, tab):
     tab.load(f"{site}/index.html")
     found = {query: first_result(tab, query) for query in SEARCHES}
-    assert found == {query: f"/docs/{name}.html" for query, name in SEARCHES.items()}
+    assert found == {query: f"/docs/guide/{name}.html" for query, name in SEARCHES.items()}
 
 
 def test_the_landing_page_has_a_button_for_each_interactive_page(site, tab):
@@ -63,7 +63,7 @@ def test_the_landing_page_has_a_button_for_each_interactive_page(site, tab):
 
 
 def test_the_whole_scorecard_is_visible_on_a_phone(site, tab):
-    tab.load(f"{site}/docs/tutorial.html", width=390)
+    tab.load(f"{site}/docs/guide/tutorial.html", width=390)
     found = tab.value(SCORECARD)
     assert found["columns"] == 3 * ["Multi-Paxos", "Raft", "EPaxos", "Best"]
     assert found["conclusions"] == 3

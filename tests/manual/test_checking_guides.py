@@ -17,7 +17,7 @@ ONE_LIGHT_RUN = ("--runs", 1, "--no-sweeps", "--clients", 1, "--jobs", 1, "--out
 
 
 def page(name):
-    return (DOCS / f"{name}.md").read_text(encoding="utf-8")
+    return next(DOCS.glob(f"*/{name}.md")).read_text(encoding="utf-8")
 
 
 def commands(text):

@@ -1,4 +1,4 @@
-"""The recipe of docs/failover.md counts the requests that an outage delays."""
+"""The recipe of docs/guide/failover.md counts the requests that an outage delays."""
 
 import re
 from functools import partial
@@ -9,7 +9,7 @@ from blank_figures import skip_rendering
 
 import consensus_bench
 
-PAGE = Path(__file__).parents[2] / "docs/failover.md"
+PAGE = Path(__file__).parents[2] / "docs/guide/failover.md"
 
 
 @pytest.mark.slow

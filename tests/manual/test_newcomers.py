@@ -1,4 +1,4 @@
-"""The protocol guide and the extension points in docs/architecture.md work as documented."""
+"""The protocol guide and the extension points in docs/internals/architecture.md work as documented."""
 
 import importlib.util
 import json
@@ -35,7 +35,7 @@ from consensus_bench.simulation.faults.machine import FaultyMachine
 from consensus_bench.simulation.faults.replicas import REPLICA_FAULTS, ReplicaFault, slow_down
 
 ROOT = Path(__file__).parents[2]
-GUIDE = (ROOT / "docs/adding-a-protocol.md").read_text(encoding="utf-8")
+GUIDE = (ROOT / "docs/guide/adding-a-protocol.md").read_text(encoding="utf-8")
 *EXCERPTS, RECOVERY_TEST, SCRIPT = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
 PROTOCOL = (ROOT / "docs/examples/mini_raft.py").read_text(encoding="utf-8")
 COMMANDS = re.findall(r"^    consensus-bench (.+)", GUIDE, re.MULTILINE)
@@ -125,7 +125,7 @@ class NoisyNeighbour(MachineFault, frozen=True, kw_only=True, tag="noisy-neighbo
 
 @pytest.fixture
 def noisy_neighbour(monkeypatch):
-    """Register ``NoisyNeighbour`` in the places that docs/architecture.md lists for a machine fault."""
+    """Register ``NoisyNeighbour`` in the places that docs/internals/architecture.md lists for a machine fault."""
 
     def inject(injection):
         return slow_down(injection.machine, 1 / (1 - injection.fault.share))
@@ -169,7 +169,9 @@ def test_a_fault_that_changes_the_machines_bandwidth_has_an_effect(value, noisy_
 
 
 def test_the_table_of_commands_is_complete_and_its_paths_exist():
-    section = (ROOT / "docs/architecture.md").read_text(encoding="utf-8").split("## Commands")[1].split("\n## ")[0]
+    section = (
+        (ROOT / "docs/internals/architecture.md").read_text(encoding="utf-8").split("## Commands")[1].split("\n## ")[0]
+    )
     rows = [re.findall(r"`(.+?)`", line) for line in section.splitlines() if line.startswith("| `")]
     assert [command for command, *_ in rows] == list(cli.COMMANDS)
     assert all(paths for _, *paths in rows)

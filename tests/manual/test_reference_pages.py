@@ -25,7 +25,7 @@ DOCS = Path(__file__).parents[2] / "docs"
 
 
 def page(name):
-    return (DOCS / name).read_text(encoding="utf-8")
+    return next(DOCS.glob(f"*/{name}")).read_text(encoding="utf-8")
 
 
 @pytest.mark.skipif(consensus_bench.IS_COMPILED, reason="compiled classes have no docstrings")

@@ -38,8 +38,8 @@ def test_the_navigation_has_every_page_of_the_manual_once():
 
 def test_the_navigation_opens_with_the_installation_the_tasks_and_the_worked_questions():
     start, tasks, questions, *_ = sections(ROOT).values()
-    assert "docs/installation.md" in start.values()
-    assert next(iter(tasks.values())) == "docs/tutorial.md"
+    assert "docs/guide/installation.md" in start.values()
+    assert next(iter(tasks.values())) == "docs/guide/tutorial.md"
     pages = (
         "kubernetes-etcd",
         "etcd-capacity",
@@ -48,7 +48,7 @@ def test_the_navigation_opens_with_the_installation_the_tasks_and_the_worked_que
         "raft-or-multi-paxos",
         "leaderless",
     )
-    assert list(questions.values()) == [f"docs/{page}.md" for page in pages]
+    assert list(questions.values()) == [f"docs/guide/{page}.md" for page in pages]
 
 
 @pytest.mark.parametrize(("query", "name"), SEARCHES.items())
@@ -60,7 +60,7 @@ def test_only_the_right_page_has_a_keyword_for_each_word_of_a_search(query, name
         for path, keywords in KEYWORDS.items()
         if all(re.search(rf"\b{word}", " ".join(keywords).lower()) for word in words)
     ]
-    assert matching == [f"docs/{name}.md"]
+    assert matching == [f"docs/guide/{name}.md"]
 
 
 def test_the_search_is_steered_only_for_pages_that_exist():

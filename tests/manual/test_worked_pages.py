@@ -25,7 +25,7 @@ in_full = pytest.mark.skipif("RUN_ALL" not in os.environ, reason="make readme ru
 
 
 def text_of(page):
-    return (ROOT / "docs" / f"{page}.md").read_text(encoding="utf-8")
+    return next(ROOT.glob(f"docs/*/{page}.md")).read_text(encoding="utf-8")
 
 
 def commands(page):
@@ -85,7 +85,7 @@ def test_the_stored_output_is_of_the_command_on_the_page(page):
 
 @pytest.mark.parametrize("page", PAGES)
 def test_a_page_has_a_figure_and_at_most_two_commands(page):
-    shown = render(ROOT / "docs" / f"{page}.md")
+    shown = render(ROOT / f"docs/guide/{page}.md")
     assert len(commands(page)) + text_of(page).count("    curl ") <= 2
     assert shown.xpath(".//img")
 

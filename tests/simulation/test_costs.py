@@ -171,7 +171,7 @@ def test_goodput_holds_at_twice_the_capacity(protocol: str, batch_size: int, lim
 
 @pytest.mark.parametrize("protocol", ["multi-paxos", "raft"])
 def test_a_slow_state_machine_under_overload_causes_no_election(protocol: str) -> None:
-    """If execution is the bottleneck, goodput can drop below 80 % of capacity (docs/modelling.md)."""
+    """If execution is the bottleneck, goodput can drop below 80 % of capacity (docs/guide/modelling.md)."""
     profile = msgspec.structs.replace(find_profile("m5-large"), receive_us=500, execute_us=4000)
     goodput, _ = run_open_loop(protocol, profile, 345, 16_384, batch_size=50)
     assert sum(goodput) > 100

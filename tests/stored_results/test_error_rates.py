@@ -11,9 +11,9 @@ from tools.results.pages import ROOT
 
 
 def test_the_table_matches_its_csv_file(tmp_path):
-    page = Path(shutil.copy(ROOT / "docs/validation.md", tmp_path))
+    page = Path(shutil.copy(ROOT / "docs/internals/validation.md", tmp_path))
     calibration.render(page)
-    assert page.read_bytes() == (ROOT / "docs/validation.md").read_bytes()
+    assert page.read_bytes() == (ROOT / "docs/internals/validation.md").read_bytes()
 
 
 def test_diff_is_seldom_inconclusive_between_equal_settings():

@@ -7,7 +7,7 @@ from tools.results.pages import ROOT
 
 
 def test_the_table_is_current():
-    assert etcd_load.table_of(etcd_load.FOLDER) in (ROOT / "docs/validation.md").read_text(encoding="utf-8")
+    assert etcd_load.table_of(etcd_load.FOLDER) in (ROOT / "docs/internals/validation.md").read_text(encoding="utf-8")
 
 
 @pytest.mark.slow

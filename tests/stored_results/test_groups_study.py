@@ -1,4 +1,4 @@
-"""The study "EPaxos or sharded Raft?" in docs/groups.md."""
+"""The study "EPaxos or sharded Raft?" in docs/guide/groups.md."""
 
 import shutil
 

@@ -8,7 +8,7 @@ from tools.results.published_copies import FOLDER, PUBLISHED, published_table, s
 
 
 def test_the_table_is_current():
-    assert published_table(FOLDER) in (ROOT / "docs/validation.md").read_text(encoding="utf-8")
+    assert published_table(FOLDER) in (ROOT / "docs/internals/validation.md").read_text(encoding="utf-8")
 
 
 @pytest.mark.slow

@@ -55,7 +55,7 @@ def test_committed_results_are_small_and_every_figure_is_linked() -> None:
     assert sum(file.stat().st_size for file in files) < 8_000_000
     linked = {
         (page.parent / target).resolve()
-        for page in (*files, *ROOT.glob("docs/*.md"))
+        for page in (*files, *ROOT.glob("docs/**/*.md"))
         if page.suffix == ".md"
         for target in re.findall(r"\]\(([^)#\s]+)", page.read_text(encoding="utf-8"))
     }
@@ -289,6 +289,6 @@ def test_only_a_stated_condition_changes_a_verdict() -> None:
 
 
 def test_the_sensitivity_table_matches_its_csv_file(tmp_path: Path) -> None:
-    page = Path(shutil.copy(ROOT / "docs/validation.md", tmp_path))
+    page = Path(shutil.copy(ROOT / "docs/internals/validation.md", tmp_path))
     sensitivity.render(page, sensitivity.DATA)
-    assert page.read_text(encoding="utf-8") == (ROOT / "docs/validation.md").read_text(encoding="utf-8")
+    assert page.read_text(encoding="utf-8") == (ROOT / "docs/internals/validation.md").read_text(encoding="utf-8")

@@ -192,7 +192,7 @@ def _independent_failover() -> Iterator[Sequence[str]]:
 
 
 def table_by_system() -> str:
-    """Return the table of docs/validation.md, with a row for each comparison."""
+    """Return the table of docs/internals/validation.md, with a row for each comparison."""
     rows = [_hashicorp(blind=True), _hashicorp(blind=False), _etcd(), _etcd_stalls(), _etcd_under_load()]
     rows += [*_authors_code(), *_independent_failover(), *_published()]
     return table(("System", "Measured", "Blind", *_CATEGORIES), rows, texts=3)

@@ -1,7 +1,7 @@
 """Compares the mean latencies of raft-etcd in one region with those of etcd and its library, by the load on the disks.
 
 The part "measure" runs the etcd on the PATH, and delays each sync of its log by so long that the host hardly counts.
-The part "simulate" needs Go. The part "render" rewrites the table in docs/validation.md.
+The part "simulate" needs Go. The part "render" rewrites the table in docs/internals/validation.md.
 """
 
 import asyncio
@@ -150,7 +150,7 @@ def table_of(folder: Path) -> str:
 
 
 def _render(folder: Path) -> None:
-    replace_block(ROOT / "docs" / "validation.md", "etcd-load", table_of(folder))
+    replace_block(ROOT / "docs/internals/validation.md", "etcd-load", table_of(folder))
 
 
 if __name__ == "__main__":

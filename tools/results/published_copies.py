@@ -1,4 +1,4 @@
-"""Simulates the copies of 1 GB whose times others have published, and rewrites their table in docs/validation.md."""
+"""Simulates the copies of 1 GB whose times others have published, and rewrites their table in the manual."""
 
 from collections.abc import Mapping
 from pathlib import Path
@@ -58,7 +58,7 @@ def published_table(folder: Path) -> str:
 
 
 def _render(folder: Path) -> None:
-    replace_block(ROOT / "docs" / "validation.md", "published-copies", published_table(folder))
+    replace_block(ROOT / "docs/internals/validation.md", "published-copies", published_table(folder))
 
 
 if __name__ == "__main__":

@@ -24,9 +24,9 @@ def blocks() -> dict[str, dict[str, str]]:
     run = load(RESULTS / "reference")
     return {
         "README.md": {"findings": main_findings(run), "accuracy": trust_summary()},
-        "docs/tutorial.md": {"scorecard": _scorecard()},
-        "docs/findings.md": {"findings": further_findings(run)},
-        "docs/validation.md": {"trust": trust_section(), "accuracy": table_by_system()},
+        "docs/guide/tutorial.md": {"scorecard": _scorecard()},
+        "docs/guide/findings.md": {"findings": further_findings(run)},
+        "docs/internals/validation.md": {"trust": trust_section(), "accuracy": table_by_system()},
     }
 
 

@@ -1,4 +1,4 @@
-"""Generate results/real-code: the response time of two models of real code, for docs/leaderless.md.
+"""Generate results/real-code: the response time of two models of real code, for docs/guide/leaderless.md.
 
 These are the runs behind three rows of ``compare --protocols raft-etcd,epaxos-imdea --clients 10 --runs 9``.
 """

@@ -17,7 +17,7 @@ from tools.results.pages import RESULTS, table
 RUNS: Final = {"multi-paxos": 150, "raft": 150, "epaxos": 150}
 PAGE: Final = """# Soak of {protocol}
 
-[Randomized fault injection](../../../docs/soak.md) with `consensus-bench soak {protocol} --runs {runs} --seed 1`
+[Randomized fault injection](../../../docs/guide/soak.md) with `consensus-bench soak {protocol} --runs {runs} --seed 1`
 ([data](summary.csv)). After the faults end, every operation must complete and all live replicas must converge.
 Downtime during the faults is not measured.
 
@@ -27,7 +27,7 @@ protocol.
 
 {totals}
 
-[Faults](../../../docs/faults.md) describes each kind of fault.
+[Faults](../../../docs/reference/faults.md) describes each kind of fault.
 
 {faults}
 """

@@ -1,4 +1,4 @@
-"""Simulate retry storms, for docs/replacing-a-replica.md (part "loads") and docs/validation.md (part "osdi").
+"""Simulate retry storms, for the guide (part "loads") and docs/internals/validation.md (part "osdi").
 
 The machines are slowed to about 130 ops/s, because a storm's cost grows with its requests. Use the compiled engine.
 """
@@ -190,7 +190,9 @@ def osdi(folder: Path) -> None:
         ["b. Responses within the timeout", "10 %", f"{100 * storm.in_time_share:.0f} %"],
         ["b. Responses at any time", "10 %", f"{100 * storm.answered_share:.0f} %"],
     ]
-    replace_block(ROOT / "docs/validation.md", "storms", table(["Experiment", "MongoDB", "Simulated Raft"], rows, 3))
+    replace_block(
+        ROOT / "docs/internals/validation.md", "storms", table(["Experiment", "MongoDB", "Simulated Raft"], rows, 3)
+    )
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Update the tables of published results in docs/validation.md, and the pooled errors, from results/reproduce."""
+"""Update the manual's tables of published results, and the pooled errors, from results/reproduce."""
 
 from pathlib import Path
 from typing import Final
@@ -11,8 +11,9 @@ from tools.results.pages import RESULTS, ROOT, replace_block, table
 POOLED: Final = "results/reproduce/pooled.md"
 _POOLED_PAGE: Final = """# Errors by protocol
 
-These are the sizes of the [errors by system](../../docs/validation.md#errors-by-system), pooled by protocol. They omit
-fitted values, the example SwiftRaft and the throughput of hashicorp/raft. `make docs` computes them from the results.
+These are the sizes of the [errors by system](../../docs/internals/validation.md#errors-by-system), pooled by protocol.
+They omit fitted values, the example SwiftRaft and the throughput of hashicorp/raft. `make docs` computes them from the
+results.
 
 <!-- begin accuracy -->
 
@@ -35,5 +36,5 @@ def write_pooled(root: Path) -> None:
 
 
 if __name__ == "__main__":
-    render(ROOT / "docs" / "validation.md")
+    render(ROOT / "docs/internals/validation.md")
     write_pooled(ROOT)

@@ -148,7 +148,7 @@ def blocks() -> dict[str, dict[str, str]]:
         "raft-or-multi-paxos": worked_paxos.texts(),
         "leaderless": _leaderless() | worked_leaderless.texts() | {"models": models},
     }
-    return {f"docs/{page}.md": output_blocks(page) | texts for page, texts in pages.items()}
+    return {f"docs/guide/{page}.md": output_blocks(page) | texts for page, texts in pages.items()}
 
 
 if __name__ == "__main__":

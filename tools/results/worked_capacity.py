@@ -1,4 +1,4 @@
-"""The generated texts of docs/etcd-capacity.md."""
+"""The generated texts of docs/guide/etcd-capacity.md."""
 
 from tools.results.worked_commands import EXAMPLES, REGIONS, ZONES
 from tools.results.worked_text import item, paragraph, require, stored_table, stored_values
@@ -37,7 +37,7 @@ def texts() -> dict[str, str]:
             f"**Large values.** With 16 KB, the cluster across regions takes only {large_ops:,.0f} writes/s once its "
             "leader has crashed, and never catches up. The link between the other two members is the longest, and "
             "carries only one "
-            "[TCP window](scenarios.md#profiles) per round trip. Three zones of one region still suffice."
+            "[TCP window](../reference/scenarios.md#profiles) per round trip. Three zones of one region still suffice."
         ),
         item(
             "**A longer election timeout** builds a larger backlog. If yours is 5,000 ms, add "

@@ -1,4 +1,4 @@
-"""The searches, the trials and the figure of docs/etcd-capacity.md."""
+"""The searches, the trials and the figure of docs/guide/etcd-capacity.md."""
 
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The trials and the figure of docs/raft-or-multi-paxos.md."""
+"""The trials and the figure of docs/guide/raft-or-multi-paxos.md."""
 
 from pathlib import Path
 from typing import Final

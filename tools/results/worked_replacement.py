@@ -1,4 +1,4 @@
-"""The generated texts of docs/replacing-a-replica.md, apart from its retry storms."""
+"""The generated texts of docs/guide/replacing-a-replica.md, apart from its retry storms."""
 
 import math
 from typing import Final
@@ -90,11 +90,11 @@ def texts() -> dict[str, str]:
         ),
         item(
             "**A replica is already down.** With three replicas, the empty one then never rejoins. With five, the "
-            f"three intact ones [repair it](resilience.md#disk-repair): Raft and Multi-Paxos take "
+            f"three intact ones [repair it](../internals/resilience.md#disk-repair): Raft and Multi-Paxos take "
             f"{_span(one_down[_LEADERS])} at 10 writes per second. This implementation of EPaxos waits for the fifth."
         ),
         item("**Your link and disk.** [The lowest of several rates](state.md#how-long-a-copy-takes) limits a copy."),
-        item("**Real code** can be [several times slower](validation.md#replacing-a-member)."),
+        item("**Real code** can be [several times slower](../internals/validation.md#replacing-a-member)."),
     ]
     return {
         "growth": _growth(),

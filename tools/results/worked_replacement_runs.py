@@ -1,4 +1,4 @@
-"""The trials and the figure of docs/replacing-a-replica.md, apart from its retry storms."""
+"""The trials and the figure of docs/guide/replacing-a-replica.md, apart from its retry storms."""
 
 from pathlib import Path
 from typing import Final

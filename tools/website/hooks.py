@@ -19,7 +19,7 @@ from tools.website.pages import Site, address, collect, headings, keep_percent_s
 from tools.website.scorecard import replace_scorecard, scorecard_html
 
 _ROOT: Final = Path(__file__).parents[2]
-_SHOW_THE_REFERENCE: Final = ("docs/tutorial.md",)
+_SHOW_THE_REFERENCE: Final = ("docs/guide/tutorial.md",)
 """The pages whose scorecard is that of results/reference. Any other page keeps its own."""
 
 

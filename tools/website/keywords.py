@@ -3,10 +3,10 @@
 from typing import Final
 
 KEYWORDS: Final = {
-    "docs/kubernetes-etcd.md": ("Kubernetes", "k8s", "etcd", "election timeout"),
-    "docs/etcd-capacity.md": ("etcd capacity", "etcd load", "etcd sizing", "etcd throughput"),
-    "docs/replacing-a-replica.md": ("replace a replica", "replace a member", "catch up", "retry storm"),
-    "docs/two-data-centres.md": (
+    "docs/guide/kubernetes-etcd.md": ("Kubernetes", "k8s", "etcd", "election timeout"),
+    "docs/guide/etcd-capacity.md": ("etcd capacity", "etcd load", "etcd sizing", "etcd throughput"),
+    "docs/guide/replacing-a-replica.md": ("replace a replica", "replace a member", "catch up", "retry storm"),
+    "docs/guide/two-data-centres.md": (
         "two data centres",
         "two data centers",
         "datacentres",
@@ -17,11 +17,11 @@ KEYWORDS: Final = {
         "Consul",
         "Vault",
     ),
-    "docs/raft-or-multi-paxos.md": ("Raft or Multi-Paxos", "Raft vs Paxos", "split votes", "rolling restart"),
-    "docs/leaderless.md": ("leaderless", "EPaxos or Raft"),
-    "docs/installation.md": ("install", "setup"),
+    "docs/guide/raft-or-multi-paxos.md": ("Raft or Multi-Paxos", "Raft vs Paxos", "split votes", "rolling restart"),
+    "docs/guide/leaderless.md": ("leaderless", "EPaxos or Raft"),
+    "docs/guide/installation.md": ("install", "setup"),
 }
 """By the page's path. Each word counts alone, and a query also matches the words that it begins."""
 
-WEIGHTS: Final = {"docs/api.md": 0.3, "docs/cli.md": 0.3}
+WEIGHTS: Final = {"docs/reference/api.md": 0.3, "docs/reference/cli.md": 0.3}
 """The reference pages have a heading for each command, which would outrank the guide to that command."""

@@ -12,9 +12,9 @@ ENTRANCES: Final = {
     "Play: break Paxos": "game/index.html",
 }
 """The interactive pages, by title."""
-_START: Final = {"Overview": "README.md", "Installation": "docs/installation.md", "Manual": "docs/README.md"}
+_START: Final = {"Overview": "README.md", "Installation": "docs/guide/installation.md", "Manual": "docs/README.md"}
 _PROJECT: Final = {
-    "Further findings": "docs/findings.md",
+    "Further findings": "docs/guide/findings.md",
     "Results": "results/README.md",
     "Changelog": "CHANGELOG.md",
     "Contributing": "CONTRIBUTING.md",

@@ -16,7 +16,7 @@ from tools.results.compress import palette_png
 from tools.results.pages import RESULTS, ROOT
 
 PLAN: Final = ("plan", "--system", "etcd", "--users", "Virginia=5,Frankfurt=3,Tokyo")
-"""The command that docs/planning.md gives above the picture."""
+"""The command that docs/guide/planning.md gives above the picture."""
 _LEVEL: Final = "own-value"
 _MOVES: Final = ("request 0 x=1", "deliver 0 1 Prepare", "deliver 1 0 Promise", "deliver 0 1 Accept")
 _FOLDER: Final = ROOT / "docs" / "pictures"

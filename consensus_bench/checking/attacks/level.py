@@ -1,4 +1,4 @@
-"""Declares an attack as a level of the game (docs/play.md)."""
+"""Declares an attack as a level of the game (docs/guide/play.md)."""
 
 from typing import Final
 

@@ -1,7 +1,7 @@
 """Attacks that run in the simulator under load: disk faults, clock drift, partitions and membership changes.
 
 Each attack removes one assumption to show what breaks. Faults are written as ``KIND:TARGET@START+DURATION``, in seconds
-(docs/faults.md).
+(docs/reference/faults.md).
 """
 
 from pathlib import Path

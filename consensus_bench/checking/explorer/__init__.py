@@ -1,4 +1,4 @@
-"""An explicit-state model checker for small configurations of a protocol (docs/exploring.md).
+"""An explicit-state model checker for small configurations of a protocol (docs/guide/exploring.md).
 
 Why its reductions are sound:
 

@@ -1,4 +1,4 @@
-"""The text format of moves (docs/play.md#moves-as-text). Reading it runs no code."""
+"""The text format of moves (docs/guide/play.md#moves-as-text). Reading it runs no code."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""A large state in the checkers: the replicas begin with data that only a snapshot can replace (docs/state.md).
+"""A large state in the checkers: the replicas begin with data that only a snapshot can replace (docs/guide/state.md).
 
 As in the simulator, a replica lacks that data if it has ever lost its disk or began as a spare, and its process has not
 installed a snapshot yet. A copy is an ordinary message, so it may be lost, duplicated or delayed for any time.

@@ -1,1 +1,1 @@
-"""Randomized fault injection with minimization of failures (docs/soak.md)."""
+"""Randomized fault injection with minimization of failures (docs/guide/soak.md)."""

@@ -43,7 +43,7 @@ _READ_MODES: Final = _Need("several values of the option reads", lambda protocol
 _REPAIRS: Final = _Need("repairs_disks = True", lambda protocol: protocol.repairs_disks)
 _SNAPSHOTS: Final = _Need("the option snapshot_every", lambda protocol: _has_options(protocol, 2, "snapshot_every"))
 _UNHOSTED: Final = _Need("a Python class in place of the host", lambda protocol: not protocol.host_spec)
-"""A host cannot limit its messages by size, because its payloads omit the values (docs/hosts.md#limits)."""
+"""A host cannot limit its messages by size, because its payloads omit the values (docs/guide/hosts.md#limits)."""
 
 SCENARIO_NEEDS: Final[dict[str, tuple[_Need, ...]]] = {
     "reads-at-failover": (_READ_MODES,),

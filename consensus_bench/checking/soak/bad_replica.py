@@ -1,7 +1,7 @@
 """Draws the faults of one bad replica, and checks that the other sites do about as well as if it were dead.
 
 The bad replica is the scenario's first site. Its faults begin together and last as long as the load. The load is an
-open loop, so the bound on latency is also one on throughput. docs/soak.md states the bound and its exceptions.
+open loop, so the bound on latency is also one on throughput. docs/guide/soak.md states the bound and its exceptions.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Simulates one leader election with the real protocol classes (docs/failover.md).
+"""Simulates one leader election with the real protocol classes (docs/guide/failover.md).
 
 The time counts from the last heartbeat as in chapter 9 of the Raft thesis, or from the crash as in Figure 16 of the
 Raft paper. It ends at a majority of all servers, including those that are down. A candidate's own vote counts once it

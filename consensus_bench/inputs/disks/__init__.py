@@ -1,1 +1,1 @@
-"""Readers of the reports that measure a disk (docs/scenarios.md#profiles)."""
+"""Readers of the reports that measure a disk (docs/reference/scenarios.md#profiles)."""

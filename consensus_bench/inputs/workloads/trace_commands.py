@@ -1,4 +1,7 @@
-"""Joins the rows of a trace that belong to one command, such as the statements of a transaction (docs/workloads.md)."""
+"""Joins the rows of a trace that belong to one command, such as the statements of a transaction.
+
+See docs/guide/workloads.md.
+"""
 
 from array import array
 from collections.abc import Callable, Sequence

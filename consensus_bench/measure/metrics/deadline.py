@@ -1,4 +1,4 @@
-"""When a request is late after a fault (docs/measures.md#downtime)."""
+"""When a request is late after a fault (docs/guide/measures.md#downtime)."""
 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, NamedTuple

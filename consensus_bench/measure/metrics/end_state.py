@@ -1,4 +1,4 @@
-"""Whether a cluster that responds again after a fault has really recovered (docs/measures.md#end-states)."""
+"""Whether a cluster that responds again after a fault has really recovered (docs/guide/measures.md#end-states)."""
 
 import math
 from collections.abc import Sequence

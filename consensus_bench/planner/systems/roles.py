@@ -1,6 +1,6 @@
 """Translates a plan's roles, preferred leaders and read mode into features of etcd, Consul, Vault and CockroachDB.
 
-docs/planning.md gives the source of each statement.
+docs/guide/planning.md gives the source of each statement.
 """
 
 import re

@@ -1,8 +1,8 @@
 """Translates a plan's timeouts into settings for etcd, Consul, Vault and CockroachDB.
 
 Election timeouts are rounded up, because one that is too short causes spurious elections. None is below the
-system's default, unless the user's limit on outages needs that. docs/planning.md lists each system's constraints and
-their sources.
+system's default, unless the user's limit on outages needs that. docs/guide/planning.md lists each system's constraints
+and their sources.
 """
 
 import math

@@ -46,11 +46,11 @@ def etcd_caveats(options: Mapping[str, Mapping[str, Any]], injected: Frame, tria
     if links:
         caveats.append(
             f"{', '.join(links)}: a leader that loses its quorum but still reaches a follower is replaced sooner than "
-            "in etcd. Use raft-etcd to predict etcd's downtime (docs/validation.md#etcd)."
+            "in etcd. Use raft-etcd to predict etcd's downtime (docs/internals/validation.md#etcd)."
         )
     if disks:
         caveats.append(
             f"{', '.join(disks)}: a leader with a stalled disk sends heartbeats until it steps down. etcd stops "
-            "sending at once, as raft-etcd does by default (docs/validation.md#etcd)."
+            "sending at once, as raft-etcd does by default (docs/internals/validation.md#etcd)."
         )
     return caveats

@@ -1,1 +1,1 @@
-"""The step-through player (docs/player.md): its input format, its page and its static figure."""
+"""The step-through player (docs/guide/player.md): its input format, its page and its static figure."""

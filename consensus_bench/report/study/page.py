@@ -36,11 +36,13 @@ _MAX_VERDICTS: Final = 5000
 _MAX_FAILURES: Final = 24
 _ALL_VALUES: Final = "combinations.csv"
 _SECTION_KEYS: Final = {"Resource use": "resource"}
-_EPAXOS_VARIANT: Final = "By default, EPaxos is EPaxos* (OPODIS 2025), with the deviations listed in docs/epaxos.md."
+_EPAXOS_VARIANT: Final = (
+    "By default, EPaxos is EPaxos* (OPODIS 2025), with the deviations listed in docs/internals/epaxos.md."
+)
 _RULES: Final = (
-    "Each combination is measured and ranked as its own command would (docs/measures.md). A lead must matter, and "
-    "exceed the uncertainty of the measurement; the table has it in bold. Without one, protocols tie if their values "
-    "are close. Otherwise the result is unclear, and more runs may decide."
+    "Each combination is measured and ranked as its own command would (docs/guide/measures.md). A lead must matter, "
+    "and exceed the uncertainty of the measurement; the table has it in bold. Without one, protocols tie if their "
+    "values are close. Otherwise the result is unclear, and more runs may decide."
 )
 
 

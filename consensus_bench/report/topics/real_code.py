@@ -1,4 +1,4 @@
-"""Says how real implementations differ, where a verdict favours the model (docs/validation.md)."""
+"""Says how real implementations differ, where a verdict favours the model (docs/internals/validation.md)."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final

@@ -55,7 +55,7 @@ SEARCHED: Final = Measure(
 )
 UNDER_TARGET: Final = replace(SEARCHED, words={0: "target not met", math.inf: "unbounded"})
 ESTIMATED: Final = replace(SEARCHED, number=short_count, error=0.15, alike=0.13)
-"""For its error, see docs/throughput.md#accuracy. Values are alike unless one exceeds the other by that much."""
+"""For its error, see docs/guide/throughput.md#accuracy. Values are alike unless one exceeds the other by that much."""
 PEAK: Final = replace(ESTIMATED, key="peak_ops", name="peak", noun="peak throughput", error=0.1, alike=0.1)
 PRAISE: Final = ("sustains the most", "sustain the most")
 
@@ -109,7 +109,7 @@ def estimated_topic(
 ) -> Topic:
     """Return a comparison's estimates with its own options, with batching, and with any that change the winner.
 
-    Batching decides as the measured systems do it, without the followers (docs/throughput.md#estimates). The
+    Batching decides as the measured systems do it, without the followers (docs/guide/throughput.md#estimates). The
     scenario's own options decide instead if the user chose how to batch, and against a protocol that cannot.
     The ``early`` protocols respond before a write is durable.
     """

@@ -1,4 +1,4 @@
-"""The TLA+ specifications in docs/spec, and the script that checks TLC's output."""
+"""The TLA+ specifications in docs/internals/spec, and the script that checks TLC's output."""
 
 import importlib.util
 import shutil

@@ -204,7 +204,9 @@ def test_other_histograms_and_their_excerpts_get_no_warning(form):
 
 
 def test_the_guide_has_the_query_that_is_printed():
-    guide = (Path(__file__).parents[3] / "docs/kubernetes-etcd.md").read_text(encoding="utf-8").replace("\\\n", "")
+    guide = (
+        (Path(__file__).parents[3] / "docs/guide/kubernetes-etcd.md").read_text(encoding="utf-8").replace("\\\n", "")
+    )
     assert shlex.split(re.search(r"^ +(curl .*)", guide, re.M)[1]) == shlex.split(WEEK_QUERY)
 
 

@@ -37,7 +37,7 @@ def test_the_short_output_points_to_the_statements():
 
 @pytest.mark.parametrize(("product", "seconds"), [("Consul", 5), ("Vault", 5), ("Nomad", 1)])
 def test_the_manuals_flags_give_each_products_default_timeout(product, seconds):
-    manual = (Path(__file__).parents[3] / "docs/options.md").read_text(encoding="utf-8")
+    manual = (Path(__file__).parents[3] / "docs/guide/options.md").read_text(encoding="utf-8")
     [(stated, flags)] = re.findall(rf"^\| {product} \|.*\| (\d+) s \| (.*?) \|", manual, re.M)
     given = {name.replace("-", "_"): value for name, value in re.findall(r"--([\w-]+) ([\d,]+)", flags)}
     setup = prepare(Scenario.of(Scenario.stored({"protocols": "raft-hashicorp", **given})))

@@ -167,7 +167,7 @@ def test_overlapping_process_faults_are_rejected(faults: list[str], valid: bool)
 
 # The documentation.
 
-DOCUMENT = (Path(__file__).parents[3] / "docs" / "faults.md").read_text(encoding="utf-8")
+DOCUMENT = (Path(__file__).parents[3] / "docs/reference/faults.md").read_text(encoding="utf-8")
 
 
 def test_the_documentation_has_every_kind_with_its_keys_and_defaults() -> None:

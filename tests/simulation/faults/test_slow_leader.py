@@ -1,4 +1,4 @@
-"""A leader with a slow disk stays in place, and adds the latency that docs/modelling.md states."""
+"""A leader with a slow disk stays in place, and adds the latency that docs/guide/modelling.md states."""
 
 import msgspec
 import numpy as np
