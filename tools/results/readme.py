@@ -26,7 +26,8 @@ def blocks() -> dict[str, dict[str, str]]:
         "README.md": {"findings": main_findings(run), "accuracy": trust_summary()},
         "docs/guide/tutorial.md": {"scorecard": _scorecard()},
         "docs/guide/findings.md": {"findings": further_findings(run)},
-        "docs/internals/validation.md": {"trust": trust_section(), "accuracy": table_by_system()},
+        "docs/guide/trust.md": {"trust": trust_section()},
+        "docs/internals/validation.md": {"accuracy": table_by_system()},
     }
 
 
