@@ -1,6 +1,6 @@
 """The late requests of a site after a fault, and for how long they stand.
 
-See docs/guide/measures.md#the-verdict-on-a-fault.
+See docs/reference/ranking.md#the-verdict-on-a-fault.
 """
 
 from typing import TYPE_CHECKING, Final, NamedTuple

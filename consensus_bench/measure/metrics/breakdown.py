@@ -1,4 +1,4 @@
-"""Splits a latency percentile of one protocol at one client site into its causes (docs/guide/measures.md)."""
+"""Splits a latency percentile of one protocol at one client site into its causes (docs/reference/scorecard.md)."""
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 

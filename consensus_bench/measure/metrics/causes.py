@@ -1,4 +1,4 @@
-"""Splits a statistic of latency into distance, conflicts and other waits (docs/guide/measures.md).
+"""Splits a statistic of latency into distance, conflicts and other waits (docs/reference/scorecard.md).
 
 The statistic is evaluated three times: on each operation's network minimum, on the operations without a conflict, and
 on all operations. The differences are the parts, so they add up, also for a percentile.
