@@ -1,4 +1,4 @@
 """Runs a consensus implementation in another program, its *host*, as a protocol.
 
-docs/guide/hosts.md has the interface.
+docs/internals/host-protocol.md has the interface.
 """
