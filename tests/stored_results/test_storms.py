@@ -25,7 +25,7 @@ def test_the_search_refuses_a_limit_outside_its_range():
 
 
 def test_the_manual_has_the_stored_loads():
-    page = (ROOT / "docs/guide/replacing-a-replica.md").read_text(encoding="utf-8").replace("`", "")
+    page = (ROOT / "docs/guide/retry-storms.md").read_text(encoding="utf-8").replace("`", "")
     for clients, rows in pd.read_csv(RESULTS / "storms/loads.csv").groupby("clients"):
         cells = [storms.rate_range(own.tolist()) for _, own in rows.groupby("protocol", sort=False)["highest_rate_ops"]]
         assert f"{clients} | {' | '.join(cells)} |" in page

@@ -143,12 +143,13 @@ def blocks() -> dict[str, dict[str, str]]:
     pages = {
         "kubernetes-etcd": _etcd(),
         "etcd-capacity": worked_capacity.texts(),
-        "replacing-a-replica": worked_replacement.texts() | {"storms": _storms()},
+        "replacing-a-replica": worked_replacement.texts(),
         "two-data-centres": _consul(),
         "raft-or-multi-paxos": worked_paxos.texts(),
         "leaderless": _leaderless() | worked_leaderless.texts() | {"models": models},
     }
-    return {f"docs/guide/{page}.md": output_blocks(page) | texts for page, texts in pages.items()}
+    worked = {f"docs/guide/{page}.md": output_blocks(page) | texts for page, texts in pages.items()}
+    return worked | {"docs/guide/retry-storms.md": {"storms": _storms()}}
 
 
 if __name__ == "__main__":

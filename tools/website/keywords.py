@@ -5,7 +5,8 @@ from typing import Final
 KEYWORDS: Final = {
     "docs/guide/kubernetes-etcd.md": ("Kubernetes", "k8s", "etcd", "election timeout"),
     "docs/guide/etcd-capacity.md": ("etcd capacity", "etcd load", "etcd sizing", "etcd throughput"),
-    "docs/guide/replacing-a-replica.md": ("replace a replica", "replace a member", "catch up", "retry storm"),
+    "docs/guide/replacing-a-replica.md": ("replace a replica", "replace a member", "catch up"),
+    "docs/guide/retry-storms.md": ("retry storm", "metastable"),
     "docs/guide/two-data-centres.md": (
         "two data centres",
         "two data centers",
