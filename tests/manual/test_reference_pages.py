@@ -63,7 +63,7 @@ def test_the_example_profiles_are_valid(tmp_path):
         settings = {"profile": str(tmp_path / "rack.toml"), "sites": ["Virginia", "Tokyo", "Singapore"]}
         return prepare(make_scenario(settings)).profile
 
-    rack, disk, sites = map(read, re.findall(r"```toml\n(.*?)```", page("scenarios.md"), re.DOTALL)[1:])
+    rack, disk, sites = map(read, re.findall(r"```toml\n(.*?)```", page("machines.md"), re.DOTALL))
     assert (rack.name, rack.receive_us, rack.execute_us) == ("rack", 4, 7)
     assert disk.fsync_percentiles_ms
     assert (sites.at("ap-southeast-1").fsync_ms, sites.at("ap-northeast-1").receive_us) == (10, 25)

@@ -25,7 +25,7 @@ in_full = pytest.mark.skipif("RUN_ALL" not in os.environ, reason="make readme ru
 
 
 def text_of(page):
-    return next(ROOT.glob(f"docs/*/{page}.md")).read_text(encoding="utf-8")
+    return (ROOT / f"docs/guide/{page}.md").read_text(encoding="utf-8")
 
 
 def commands(page):
@@ -171,7 +171,7 @@ def calibrated(measured_ops):
 
 @pytest.mark.parametrize("measured_ops", [3000, 13_728])
 def test_the_example_etcd_follows_the_manuals_calibration(measured_ops):
-    [other_us] = re.findall(r"C = 1,000,000 / T - (\d+)", text_of("scenarios"))
+    [other_us] = re.findall(r"C = 1,000,000 / T - (\d+)", text_of("machines"))
     cost_us = 1e6 / measured_ops - int(other_us)
     costs = tomllib.loads(calibrated(measured_ops))["profile"]
     assert costs == {"execute_us": round(2 * cost_us / 3), "request_us": round(cost_us / 3)}
