@@ -13,7 +13,7 @@ from consensus_bench.inputs.workloads.trace_file import parse_trace
 from consensus_bench.inputs.workloads.trace_layout import TraceLayout
 from consensus_bench.simulation.operations import KINDS
 
-MANUAL = Path(__file__).parents[3] / "docs/guide/workloads.md"
+MANUAL = Path(__file__).parents[3] / "docs/reference/workload-files.md"
 
 
 def parse(lines, **layout):
