@@ -58,7 +58,7 @@ def test_the_soaks_pass(command):
 
 
 def test_the_python_of_the_soak_guide_runs(capsys):
-    script = re.findall(r"^ {4}((?:from|print).+)", page("soak"), re.MULTILINE)
+    script = re.findall(r"^ {4}((?:from|print).+)", page("soak-checks"), re.MULTILINE)
     exec("\n".join(script).replace("range(1000)", "range(1)"), {})
     assert capsys.readouterr().out
 
