@@ -41,5 +41,5 @@ def test_a_contradicted_claim_is_refused(table, rows, column, value, claim, tmp_
 
 def test_the_command_for_a_storm_has_the_machines_of_its_table():
     page = (ROOT / "docs/guide/retry-storms.md").read_text(encoding="utf-8")
-    given = re.findall(r"--set profile\.(\w+)=(\d+)", page.partition("## Retry storms")[2])
+    given = re.findall(r"--set profile\.(\w+)=(\d+)", page)
     assert {key: int(value) for key, value in given} == storms.PROFILE

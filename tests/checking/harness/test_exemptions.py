@@ -61,7 +61,7 @@ def test_the_summary_lists_exemptions_with_their_reasons() -> None:
 
 
 def test_every_invariant_is_documented() -> None:
-    page = (ROOT / "docs/guide/soak.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/reference/soak-checks.md").read_text(encoding="utf-8")
     assert [name for name in INVARIANTS if f"`{name}`" not in page] == []
 
 

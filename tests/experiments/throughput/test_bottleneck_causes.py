@@ -135,7 +135,7 @@ def test_lease_reads_reach_the_leader_in_full_batches() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("measured_ops", [2000, 13_728])
 def test_the_manuals_calibration_returns_the_measurement(measured_ops: float) -> None:
-    manual = (Path(__file__).parents[3] / "docs/reference/scenarios.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/guide/machines.md").read_text()
     [other_us] = re.findall(r"C = 1,000,000 / T - (\d+)", manual)
     cost_us = 1e6 / measured_ops - int(other_us)
     benchmark = {
