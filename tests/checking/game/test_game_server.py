@@ -142,8 +142,8 @@ def ticked(tab):
     return [link.partition("/")[0] for link in links]
 
 
-def saved(tab):
-    return unquote(tab.value("document.querySelector('.record a').href")).splitlines()[2:]
+def saved(tab, part=".record"):
+    return unquote(tab.value(f"document.querySelector('{part} [download]').href")).splitlines()[2:]
 
 
 def go_to_level(tab, name):
@@ -389,6 +389,34 @@ def test_save_hands_in_the_board_and_a_draft_stays_with_its_level(tab, page):
     assert (moves(tab), saved(tab)) == (["request 1 x=2"], ["request 1 x=2"])
     go_to_level(tab, "one-vote")
     assert moves(tab) == saved(tab) == STAGES["one-vote"].level.solution.split("; ")
+
+
+@pytest.mark.slow
+@needs_browser
+def test_save_is_in_sight_and_a_win_offers_it(tab, page):
+    solution = STAGES["one-vote"].level.solution.split("; ")
+    tab.open(f"{page}#one-vote/{','.join(solution[:-1])}", 390)
+    assert (tab.text(".tools [download]"), saved(tab, ".tools")) == ("Save", solution[:-1])
+    assert not tab.has(".news [download]")
+    tab.click(f'[data-move="{solution[-1]}"]')
+    assert tab.text(".news [download]") and saved(tab, ".news") == solution
+    assert tab.value("document.documentElement.scrollWidth") <= 390
+
+
+@pytest.mark.slow
+@needs_browser
+@pytest.mark.parametrize("control", ["[data-do=undo]", "[data-do=redo]", "[data-do=restart]", "[data-move^=request]"])
+def test_an_action_without_an_answer_leaves_what_redo_plays(tab, page, control):
+    lines = ["request 0 x=1", "deliver 0 1 Prepare"]
+    tab.open(f"{page}#own-value/{','.join(lines)}")
+    tab.click("[data-do=undo]")
+    tab.value("{ window.real = fetch; fetch = () => Promise.reject(new TypeError()); }")
+    tab.click(control)
+    assert tab.has(".news .violation")
+    tab.value("{ fetch = real; }")
+    for key in ("ArrowLeft", "ArrowRight", "ArrowRight", "ArrowRight"):
+        tab.press(key)
+    assert saved(tab) == lines
 
 
 @pytest.mark.slow

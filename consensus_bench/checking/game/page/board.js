@@ -1,6 +1,6 @@
 // Draws a position of the game (see answers.py) as markup. It shares a scope with the player's drawing scripts.
 /* global drawCard, html */
-/* exported addressOf, drawLevels, drawNews, drawPrimer, drawReplica, drawRule, drawTools */
+/* exported addressOf, drawLevels, drawNews, drawPrimer, drawReplica, drawRule, drawSave, drawTools */
 
 const button = (label, action, isEnabled = true, style = "") =>
   html`<button class="${style}" data-do="${action}" ${!isEnabled && "disabled"}>${label}</button>`;
@@ -8,6 +8,11 @@ const move = (label, line, style = "", title = line) =>
   html`<button data-move="${line}" title="${title}" class="${style}" ${!line && "disabled"}>${label}</button>`;
 
 const addressOf = (name, addresses) => addresses[name] ?? `#${name}`;
+
+function drawSave({ version, header, moves, name }, label) {
+  const file = [`version ${version}`, ...header, ...moves, ""].join("\n");
+  return html`<a class="button" download="${name}.txt" href="data:text/plain,${encodeURIComponent(file)}">${label}</a>`;
+}
 
 function drawLevels({ position: { menu, name }, beaten, addresses }) {
   const tab = (each) => html`<a href="${addressOf(each.name, addresses)}" data-level="${each.name}" aria-current="${String(each.name === name)}">
@@ -23,7 +28,8 @@ function drawTools({ position, undone }, flying) {
     ${move("Run until quiet", "settle", "", "Deliver everything in order, replies included")}
     <small>or only</small>${links.slice(0, 3).map(pair)}${move("Drop all", "drop all")}</span>`;
   return html`<span>${button("Undo", "undo", position.moves.length)}${button("Redo", "redo", undone.length)}
-    ${button("Restart", "restart", position.moves.length)}${button("Hint", "hint", !position.is_won)}</span>${shortcuts}`;
+    ${button("Restart", "restart", position.moves.length)}${button("Hint", "hint", !position.is_won)}
+    ${drawSave(position, "Save")}</span>${shortcuts}`;
 }
 
 function drawNews({ position, hint, labels, showsIntact, addresses }) {
@@ -37,7 +43,7 @@ function drawNews({ position, hint, labels, showsIntact, addresses }) {
   if (position.is_won) {
     const label = position.is_duel ? "Now stop the timeouts" : "Try these moves on the intact protocol";
     return html`<p class="caption"><b class="won">You broke it.</b> ${position.verdict}</p><p>${position.news}</p>
-      <p class="after">${intact && button(label, "intact", true, "primary")}${onward}</p>`;
+      <p class="after">${intact && button(label, "intact", true, "primary")}${onward}${drawSave(position, "Save your win")}</p>`;
   }
   const [line] = hint?.moves ?? [];
   const reveal = line && (hint.isShown ? move(`Next: ${labels[line]}`, line, "link") : button("Show the next move", "reveal", true, "link"));

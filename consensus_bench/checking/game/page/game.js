@@ -1,5 +1,5 @@
 // Runs the game's page. The position is in the address, #LEVEL/move,move,... Python plays the moves.
-/* global Diagram, TOP, addressOf, drawLegend, drawLevels, drawNews, drawPrimer, drawReplica, drawRule, drawTools, fill, html, readScene, stepAxis */
+/* global Diagram, TOP, addressOf, drawLegend, drawLevels, drawNews, drawPrimer, drawReplica, drawRule, drawSave, drawTools, fill, html, readScene, stepAxis */
 
 const $ = (selector) => document.querySelector(selector);
 const NOTES = [
@@ -62,9 +62,10 @@ function enqueue(task) {
 
 const textOf = (moves) => [...game.position.header, ...moves, ""].join("\n");
 
-async function show(text, plan = []) {
+// The game changes only once the answer has come, so an action that gets none can be repeated.
+async function show(text, plan = [], undone = game.undone) {
   const position = await ask({ text, level: text ? game.position?.name : undefined });
-  Object.assign(game, { position, plan, hint: null, showsIntact: false });
+  Object.assign(game, { position, plan, undone, hint: null, showsIntact: false });
   if (position.is_won) game.beaten.add(position.name);
   for (const { name } of position.menu.filter((each) => each.number > 0)) {
     if (game.beaten.has(name)) stored("localStorage", `won ${name}`, "yes");
@@ -137,9 +138,7 @@ function drawRecord() {
   const hasDraft = area.value !== recorded;
   if (!hasDraft) area.value = recorded = textOf(position.moves);
   stored("sessionStorage", `draft ${recordedLevel}`, hasDraft ? area.value : "");
-  const file = `version ${position.version}\n${textOf(position.moves)}`;
-  fill($(".record a"), hasDraft ? "Save the moves on the board, not the typed text" : "Save");
-  Object.assign($(".record a"), { href: `data:text/plain,${encodeURIComponent(file)}`, download: `${position.name}.txt` });
+  fill($(".record .save"), drawSave(position, hasDraft ? "Save the moves on the board, not the typed text" : "Save"));
   $("[data-do=discard]").hidden = !hasDraft;
 }
 
@@ -164,15 +163,14 @@ function drawDiagram(scene, narrow) {
 
 function takeBack(count, kept = []) {
   const { moves } = game.position;
-  game.undone.push(...moves.slice(-count).reverse());
-  return show(textOf([...moves.slice(0, -count), ...kept]));
+  return show(textOf([...moves.slice(0, -count), ...kept]), [], [...game.undone, ...moves.slice(-count).reverse()]);
 }
 
 const ACTIONS = {
   undo: () => takeBack(1),
   rewind: () => game.hint?.undo && takeBack(game.hint.undo, game.hint.kept),
   restart: () => takeBack(Infinity),
-  redo: () => show(textOf([...game.position.moves, ...game.undone.splice(-1)])),
+  redo: () => show(textOf([...game.position.moves, ...game.undone.slice(-1)]), [], game.undone.slice(0, -1)),
   async hint() {
     game.hint = { text: "Searching …" };
     draw();
@@ -206,8 +204,7 @@ const ACTIONS = {
 };
 
 function replay(text, plan = []) {
-  game.undone = [];
-  return show(text, plan);
+  return show(text, plan, []);
 }
 
 function play(line) {
