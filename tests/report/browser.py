@@ -14,7 +14,7 @@ _UNUSED_FEATURES = (
     "SpareRendererForSitePerProcess,PreloadTopChromeWebUI,WebUIOmniboxPopup,WebUIOmniboxAimPopup,InitialWebUI,"
     "WebUIReloadButton"
 )
-_CATCH_ERRORS = "<head><script>var errors = []; addEventListener('error', (e) => errors.push(e.message));</script>"
+CATCH_ERRORS = "<head><script>var errors = []; addEventListener('error', (e) => errors.push(e.message));</script>"
 
 
 def browse(address: str, *flags: str) -> str:
@@ -41,7 +41,7 @@ def inspected(folder: Path, script: Path, pages: list[Path]) -> dict[str, dict]:
     """
     stems = {f"{number}.html": page.stem for number, page in enumerate(pages)}
     for name, page in zip(stems, pages, strict=True):
-        (folder / name).write_text(page.read_text(encoding="utf-8").replace("<head>", _CATCH_ERRORS), encoding="utf-8")
+        (folder / name).write_text(page.read_text(encoding="utf-8").replace("<head>", CATCH_ERRORS), encoding="utf-8")
     code = f"{script.read_text()}\ninspect({json.dumps([*stems])}, [1280, 390]);"
     (frame := folder / "frames.html").write_text(f"<!doctype html><body><output></output><script>{code}</script>")
     flags = ("--allow-file-access-from-files", "--force-prefers-reduced-motion", "--virtual-time-budget=600000")
