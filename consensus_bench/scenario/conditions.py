@@ -92,6 +92,7 @@ CONFLICT_SWEEP: Final = Condition(_sweeps_conflicts, "the conflict sweep")
 ANY_SWEEP: Final = Condition(lambda setup: _sweeps_load(setup) or _sweeps_conflicts(setup), "the sweeps")
 BEST_SITES: Final = Condition(may_move_replicas, "the optimal placement, which this comparison omits")
 RETRIES: Final = Condition(lambda setup: setup.scenario.retries != 0, "clients that retry")
+ROTATION: Final = Condition(lambda setup: setup.scenario.route == "any", "the route any")
 SEVERAL_RUNS: Final = Condition(lambda setup: len(setup.scenario.seeds) > 1, "more than one run")
 ZONES: Final = Condition(lambda setup: has_zones(setup.geography.places), "sites in the same region")
 LOCAL_CLIENTS: Final = Condition(

@@ -120,6 +120,7 @@ def run_settings(
         client_timeout_ms=setup.scenario.client_timeout_ms,
         retries=None if setup.scenario.retries == "unlimited" else setup.scenario.retries,
         backoff_ms=setup.scenario.retry_backoff_ms,
+        drop_after_ms=setup.scenario.drop_after_ms,
         route=setup.scenario.route,
         trace=trace,
         state_bytes=setup.scenario.state_size or 0,

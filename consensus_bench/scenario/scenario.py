@@ -176,6 +176,10 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
     retry_backoff_ms: Annotated[float, Setting(
         "Wait about this long before a request's first retry, and twice as long before each further one.", "MS", "Load",
         name="backoff", least=0, most=600_000, needs=(conditions.RETRIES,))] = 0.0
+    drop_after_ms: Annotated[float, Setting(
+        "With --route any, let a silent replica keep its turn for this long, as a keepalive does. It always keeps it "
+        "until a request has timed out there.", "MS", "Load", name="drop_after", least=0, most=3_600_000,
+        needs=(conditions.ROTATION,))] = 0.0
     # The diagonal of the latency matrix is not used for this, because in aws-2025 it is the monitor's overhead.
     local_rtt_ms: Annotated[float, Setting(
         "Set the round-trip time between a client and its local replica.", "MS", "Cluster", name="local_rtt", least=0,
@@ -373,8 +377,10 @@ class Scenario(Completed, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
     @property
     def first_retry_ms(self) -> float:
-        """The time by which a request without a response has been retried, or has failed."""
-        return self.client_timeout_ms + (0.0 if self.retries == 0 else max(BACKOFF_JITTER) * self.retry_backoff_ms)
+        """The time by which each request to a replica that falls silent has been retried, or has failed."""
+        in_turn_ms = self.drop_after_ms if self.route == "any" else 0.0
+        pause_ms = 0.0 if self.retries == 0 else max(BACKOFF_JITTER) * self.retry_backoff_ms
+        return in_turn_ms + self.client_timeout_ms + pause_ms
 
     def default_think_ms(self) -> float:
         """The think time unless one is given. It is the same for all protocols, so that they get the same clients."""

@@ -70,7 +70,7 @@ def test_every_flag_reaches_the_scenario() -> None:
         "--name n --topology gcp-2019 --sites a,b,c --client-sites d --leader b --protocols raft,x=epaxos "
         "--workload ycsb-f --clients 7 --rate 9.5 --conflict 11 --read-percent 25 --size 99 --runs 3,4 --duration 12 "
         "--precision 2% --warmup 2 --jitter none --profile zero --local-rtt 0.5 --zone-rtt 0.7 --client-timeout 700 "
-        "--state-size 2GB --retries 2 --backoff 50 "
+        "--state-size 2GB --retries 2 --backoff 50 --drop-after 900 "
         "--load-rates 1,2.5 --load-duration 6 --conflict-levels off --conflict-duration 8 --sweep-warmup 0.25 "
         "--sweep-runs 2 --set raft.pre_vote=true --set x.rules=sosp13 --set workload.think_ms=3 --jobs 4 "
         "--out somewhere --fault crash:leader@3+1 --nemesis safe --table-unit us --process mine.py:probe "
@@ -93,7 +93,7 @@ def test_every_flag_reaches_the_scenario() -> None:
             "protocols": ["raft", "x=epaxos"], "workload": workload, "seeds": [3, 4], "precision": 2, "duration": 12,
             "warmup": 2,
             "jitter": "none", "profile": "zero", "local_rtt_ms": 0.5, "zone_rtt_ms": 0.7, "client_timeout_ms": 700,
-            "state_size": "2GB", "retries": 2, "retry_backoff_ms": 50,
+            "state_size": "2GB", "retries": 2, "retry_backoff_ms": 50, "drop_after_ms": 900,
             "load_rates": [1, 2.5], "load_duration": 6, "conflict_levels": [], "conflict_duration": 8,
             "sweep_warmup": 0.25, "sweep_seeds": 2, "route": "leader", "jobs": 4, "out": "somewhere",
             "faults": ["crash:leader@3+1"], "nemesis": {"kinds": []}, "table": {"unit": "us"},

@@ -49,6 +49,7 @@ COMMON = {
     "client_timeout_ms": [500],
     "retries": [0, 2],
     "retry_backoff_ms": [50],
+    "drop_after_ms": [5000],
     "local_rtt_ms": [1],
     "state_size": [0, 1 << 30],
     "zone_rtt_ms": [0],

@@ -75,6 +75,7 @@ EXCEPTIONS = {
     **dict.fromkeys(("preloaded", "checker_swaps"), "is off in every earlier scenario, which must not get a warning"),
     "equal_loads": "is on in earlier scenarios with shares or a workload file, which must not get a warning",
     **dict.fromkeys(("retries", "retry_backoff_ms"), "needs a timeout to expire, whatever the workload"),
+    "drop_after_ms": "needs a silent replica, whatever the workload",
     **dict.fromkeys(("written_keys", "written_share"), "needs several keys, whatever the workload"),
     "most_seeds": "needs elections, whatever the workload",
     "state_size": "needs a replica that lacks the state, whatever the workload",

@@ -71,6 +71,11 @@ def latency(changes):
     return median(latencies_ms(finished(changes)))
 
 
+def last_lost_s(changes):
+    operations = operations_of(finished(changes))
+    return operations.due_ns[operations.attempts > 1].max() / 1e9
+
+
 def longest(changes):
     return max(latencies_ms(finished(changes)))
 
@@ -209,6 +214,8 @@ COMPARE = [
     ("retries", {"retries": 2, "client_timeout": 100, "fault": "crash:all@0"}, time_to_fail, 3 * 100),
     ("retry_backoff_ms", {"backoff": 1000, "retries": 2, "client_timeout": 100, "fault": "crash:all@0", "rate": 500},
      lambda c: round(time_to_fail(c), -2), 3 * 100 + 1000 + 2000),
+    ("drop_after_ms", {"drop_after": 1000, "route": "any", "client_timeout": 300, "fault": "crash:C@0.4", "rate": 200,
+     "duration": 2}, last_lost_s, approx(0.4 - (0.035 + 0.070 + 0.040) + 1, abs=0.05)),  # after its last response
     ("local_rtt_ms", {"local_rtt": 10}, latency, 40 + 10),
     ("local_rtt_ms", {"local_rtt": 10, "client_sites": "D"}, latency, 20 + 40),  # no replica is local
     ("zone_rtt_ms", {"sites": "A:2,B", "zone_rtt": 3}, latency, 3),

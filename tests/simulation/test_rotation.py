@@ -73,6 +73,19 @@ def test_an_open_loop_loses_a_third_of_its_requests_until_the_first_timeout(setu
     assert max(latencies_ms(world, 1.7)) == THROUGH_MS["B"]
 
 
+@pytest.mark.parametrize("fault", ["crash:C@1", "pause:C@1"])
+def test_a_silent_replica_keeps_its_turn_until_it_is_dropped(fault, setup_of):
+    world = run(setup_of(faults=[fault], client_timeout=200, drop_after=1500, rate=60, duration=3))
+    kept = latencies_ms(world, 1, 2.3)
+    assert sum(ms > 200 for ms in kept) == pytest.approx(len(kept) / 3, abs=1)
+    assert max(latencies_ms(world, 2.5)) == THROUGH_MS["B"]
+
+
+def test_a_closed_connection_ends_the_turns_at_once(setup_of):
+    world = run(setup_of(faults=["crash:C@1,connections=close"], drop_after=1500, rate=60, duration=2))
+    assert set(latencies_ms(world, 1.2)) == {THROUGH_MS["A"], THROUGH_MS["B"]}
+
+
 def test_a_replica_without_peers_gets_ever_fewer_trials(setup_of):
     world = run(setup_of(protocols="raft-etcd", faults=["partition:C|A,B@1"], client_timeout=200, duration=7))
     # The first timeout and the first trial, then trials after 0.8, 1.6 and 3.2 s.

@@ -78,6 +78,7 @@ class SteadyState(msgspec.Struct, frozen=True):
             warmup_s=warmup_s,
             duration_s=warmup_s + measured_s,
             client_timeout_ms=self._client_timeout_ms,
+            drop_after_ms=0.0,  # the load begins once the clients have moved
             faults=tuple(self._retimed(fault, warmup_s, measured_s) for fault in self.search.faults),
         )
         return replace(run, settings=settings, lead_in=LeadIn(self._light_rate, warmup_s - ramp_s, self._silent))

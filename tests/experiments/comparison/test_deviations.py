@@ -57,6 +57,7 @@ KEPT = {
     "client_timeout_ms": {"client_timeout_ms": 700},
     "retries": {"retries": 2},
     "retry_backoff_ms": {"retry_backoff_ms": 50},
+    "drop_after_ms": {"drop_after_ms": 5000},
     "local_rtt_ms": {"local_rtt_ms": 3},
     "state_size": {"state_size": "2GB"},
     "zone_rtt_ms": {"sites": ["us-east-1:3"], "zone_rtt_ms": 3},

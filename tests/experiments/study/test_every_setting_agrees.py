@@ -67,6 +67,7 @@ VALUES = {  # two values, and what the setting needs in order to matter
     "workload.written_keys": (1, 3, THREE_KEYS), "workload.written_share": (0.5, 1, THREE_KEYS),
     "retries": (0, 3, {"client_timeout": 200}), "backoff": (0, 300, {"client_timeout": 100}),
     "throughput:retries": (0, 3), "throughput:backoff": (0, 300),
+    "drop_after": (0, 5000, {"route": "any"}),
     "read_by": ("log", "local", READS), "election_timeout": ("1000,2000", "500,600"), "heartbeat": (100, 30),
     "raft.max_backoff_ms": (0, 10_240),
     "background": ("none", "lossy-link:all,rate=0.05"), "at": (2, 3), "settle": (2, 1), "restart_after": (0.5, 4),
