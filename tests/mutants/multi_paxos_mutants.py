@@ -28,7 +28,7 @@ from consensus_bench.protocols.multi_paxos.quorum_reads import Fill, QuorumReads
 from consensus_bench.protocols.multi_paxos.read_index import Confirm, Confirmed, ReadIndex
 from consensus_bench.protocols.multi_paxos.repair.abstention import Abstention
 from consensus_bench.protocols.multi_paxos.repair.losses import KnownLosses
-from consensus_bench.protocols.multi_paxos.repair.relay import RelayedQuery
+from consensus_bench.protocols.multi_paxos.repair.relay import RelayedQuery, RelayedReply
 from consensus_bench.protocols.multi_paxos.repair.repair import Repair, RepairReply
 from consensus_bench.protocols.multi_paxos.snapshots import Install, Snapshots
 from consensus_bench.protocols.multi_paxos.transfer import Resigned, Transfer
@@ -532,6 +532,40 @@ class RelayedLossNotStored(Mutant):
     def on_relayed_query(self, ctx: Context, source: int, message: RelayedQuery) -> None:
         is_peer = message.peer == self.me
         super().on_relayed_query(ctx, source, msgspec.structs.replace(message, losses=()) if is_peer else message)
+
+
+class RelayedReplyNotDurable(Mutant):
+    """Replies to a relayed query before the loss that it announces is on its disk."""
+
+    __slots__ = ()
+    killed_by = LOSSES
+    replicas = 5
+
+    def on_relayed_query(self, ctx: Context, source: int, message: RelayedQuery) -> None:
+        super().on_relayed_query(ctx, source, message)
+        if message.peer == self.me and not self.repair.lost_state:
+            reply = RelayedReply(message.origin, self.me, message.process, self.promised, self.losses.known)
+            ctx.send_unsynced(source, reply)
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=5)
+class CountsStaleRelayedReplies(Repair):
+    """Counts a relayed reply that answers the query of an earlier repair."""
+
+    __slots__ = ()
+
+    def on_relayed_reply(self, paxos: MultiPaxos, ctx: Context, message: RelayedReply) -> None:
+        super().on_relayed_reply(paxos, ctx, msgspec.structs.replace(message, process=self.process))
+
+
+@with_part(Mutant, killed_by=LOSSES, replicas=5)
+class IgnoresBallotInRelayedReply(Repair):
+    """Counts a relayed reply for the leader's ballot, although its sender has promised a higher one."""
+
+    __slots__ = ()
+
+    def on_relayed_reply(self, paxos: MultiPaxos, ctx: Context, message: RelayedReply) -> None:
+        super().on_relayed_reply(paxos, ctx, msgspec.structs.replace(message, ballot=self.highest_promised))
 
 
 @with_part(Mutant, killed_by=LOSSES, replicas=5)
@@ -1259,6 +1293,7 @@ MUTANTS = (
     ReadReplyOmitsUnreadableSlots, ReadsUnderExpiredGrant,
     CountsOutdatedPromises, LossesNotDurable, RejoinsWithoutOtherLosses, CountsOutdatedRepairReplies,
     CountsLateOutdatedPromises, ConfusesLossesOfOneDisk, RelayedLossNotStored,
+    RelayedReplyNotDurable, CountsStaleRelayedReplies, IgnoresBallotInRelayedReply,
 )  # fmt: skip
 
 # Traces and results of earlier releases refer to some mutants by a former name.

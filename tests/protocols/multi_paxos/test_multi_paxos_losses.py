@@ -7,6 +7,7 @@ from paxos_network import Network, damage_disk, put, violated
 from consensus_bench.contract import Replica
 from consensus_bench.protocols.multi_paxos import MultiPaxos
 from consensus_bench.protocols.multi_paxos.core import Prepare, Promise
+from consensus_bench.protocols.multi_paxos.repair.relay import RelayedReply
 from consensus_bench.protocols.multi_paxos.repair.repair import RepairQuery
 
 A, B = (put(1, client=client) for client in (1, 2))
@@ -75,12 +76,57 @@ def promise_between_two_losses(protocol: type[Replica]) -> Network:
     return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
 
 
+def query_only_the_leader(network: Network) -> None:
+    network.world.in_flight[:] = [packet for packet in network.in_flight(RepairQuery) if packet[1] == 0]
+
+
 def repaired_through_the_leader(protocol: type[Replica]) -> Network:
     """Like ``forgotten_promise``, but the queries of 1 reach only the leader."""
     network = promised_and_lost(protocol)
-    network.world.in_flight[:] = [packet for packet in network.in_flight(RepairQuery) if packet[1] == 0]
+    query_only_the_leader(network)
     network.exchange(among={0, 1, 2, 3})
     assert network.replica(1).promised == (1, 0)
+    return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
+
+
+def relayed_loss_misses_the_disk(protocol: type[Replica]) -> Network:
+    """Like ``repaired_through_the_leader``, but 3 crashes before it has stored the loss."""
+    network = promised_and_lost(protocol)
+    query_only_the_leader(network)
+    network.stalled_disks.add(3)
+    network.exchange(among={0, 1, 2, 3})
+    network.crash(3)
+    return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
+
+
+def relayed_replies_of_an_earlier_repair(protocol: type[Replica]) -> Network:
+    """Like ``promise_between_two_losses``, but only the leader hears of the second, and relays old replies."""
+    network = Network(protocol, 5, first_leader=0)
+    network.exchange()
+    damage_disk(network, 1)
+    network.exchange(keep=RelayedReply)
+    late = network.in_flight(RelayedReply)
+    assert {source for source, _, _ in late} == {2, 3, 4}
+    network.world.in_flight.clear()
+    network.fire(4, "election")
+    network.exchange(among={1, 4})
+    damage_disk(network, 1)
+    network.exchange(among={0, 1})
+    network.world.in_flight += late
+    network.exchange()
+    return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
+
+
+def relayed_reply_after_a_promise(protocol: type[Replica]) -> Network:
+    """Like ``repaired_through_the_leader``, but 3 has promised before, and so its promise lists no loss."""
+    network = promised_and_lost(protocol)
+    query_only_the_leader(network)
+    network.fire(4, "retry")
+    network.deliver(4, 3, Prepare)
+    late = network.in_flight(Promise)
+    network.exchange(among={0, 1, 2, 3})
+    network.world.in_flight += late
+    network.exchange(among={3, 4})
     return both_ballots_choose(network, {0, 1, 2}, {1, 3, 4})
 
 
@@ -121,6 +167,9 @@ SCHEDULES = [
     (forgotten_promise_arrives_last, mutants.CountsLateOutdatedPromises),
     (promise_between_two_losses, mutants.ConfusesLossesOfOneDisk),
     (repaired_through_the_leader, mutants.RelayedLossNotStored),
+    (relayed_loss_misses_the_disk, mutants.RelayedReplyNotDurable),
+    (relayed_replies_of_an_earlier_repair, mutants.CountsStaleRelayedReplies),
+    (relayed_reply_after_a_promise, mutants.IgnoresBallotInRelayedReply),
     (witness_of_the_loss_restarts, mutants.LossesNotDurable),
     (witness_of_the_loss_loses_its_disk, mutants.RejoinsWithoutOtherLosses),
     (forgotten_repair_reply, mutants.CountsOutdatedRepairReplies),
