@@ -94,7 +94,9 @@ def send_withheld(paxos: MultiPaxosCore, ctx: Context, peer: int) -> None:
             return
 
         if first < paxos.slot_out:
-            withheld.mark_sent(first, paxos._send_values(ctx, peer, first, min(end, paxos.slot_out), budget))
+            values = paxos._fitting(first, min(end, paxos.slot_out), budget)
+            paxos._send_values(ctx, peer, first, values)
+            withheld.mark_sent(first, values)
         elif first in paxos.proposed:
             ctx.send_unsynced(peer, paxos.proposed[first])
             withheld.mark_sent(first, paxos.proposed[first].commands)
@@ -129,7 +131,7 @@ def serve_fetch(paxos: MultiPaxosCore, ctx: Context, source: int, first: int) ->
     elif not withheld.is_in_flight():
         paxos._send_chosen(ctx, source, first)
         if paxos._first_offered() <= first < paxos.slot_out:
-            withheld.mark_resent(paxos._fitting(first, paxos.slot_out, chunk_bytes(ctx, source)))
+            withheld.mark_resent(paxos._chunk(ctx, source, first))
     send_withheld(paxos, ctx, source)
 
 

@@ -79,7 +79,7 @@ class PaxosSendsLogForState(_Paxos):
         if first < self.log.first:
             super()._send_chosen(ctx, to, first)
         elif first < self.slot_out and not self.repair.lost_state:
-            self._send_values(ctx, to, first, self.slot_out, 1 << 20)
+            self._send_values(ctx, to, first, self._chunk(ctx, to, first))
 
 
 class RaftAppendsWithoutState(_Raft):

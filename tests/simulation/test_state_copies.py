@@ -88,7 +88,10 @@ def test_the_clients_traffic_takes_its_share_of_the_link(protocol):
     workload = Workload(rate=200, size=20_000, conflict=100)  # 4 MB/s to each peer, of the sender's 20
     costs = {"bandwidth_mbps": 160.0, **at_p2("bandwidth_mbps", 980.0)}
     world, _ = three_sites(protocol, [LOST], 40, 7, costs, workload=workload)
-    assert 1 + 40 / 16 < world.repaired_s[0] < 1 + 40 / 12 + 1.2  # a leader sends the values after the copy
+    least_load = 4 * (1 - 3 / 500**0.5)  # three standard deviations of the 500 arrivals during the copy
+    assert (
+        1 + 40 / (20 - least_load) < world.repaired_s[0] < 1 + 40 / 12 + 1.2
+    )  # a leader sends the values after the copy
 
 
 @pytest.mark.slow
@@ -261,3 +264,24 @@ def test_skipping_reads_changes_no_answer_of_the_sessions():
     sessions.skip_reads(EvenReads())
     assert [command.sequence for command in commands if sessions.executed(command)] == [1, 3, 4, 5, 9]
     assert sessions.image() == ((-1, 1, (4,)), (0, 7, (9,)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_proposals_do_not_slow_down_the_copy_of_a_replica_that_cannot_vote(protocol):
+    workload = Workload(rate=50, size=100_000, conflict=100)  # 5 MB/s to p1, of the sender's 20
+    costs = {"bandwidth_mbps": 160.0, **at_p2("bandwidth_mbps", 980.0)}
+    changes = {"workload": workload, "geography": geography(NEAR_P0, (0,))}
+    world, _ = three_sites(protocol, [LOST], 45, 1 + 1.15 * 45 / 15, costs, drain_s=0.0, **changes)
+    assert world.transfers.completed[2] == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["raft", "multi-paxos"])
+def test_the_clients_of_a_replica_do_not_notice_the_end_of_its_copy(protocol):
+    """It has forwarded 8 MB by then, and executed none. Forwarding them again would take its link for 0.8 s."""
+    changes = {"workload": Workload(rate=20, size=100_000, conflict=100), "geography": geography(NEAR_P0, (2,))}
+    world, operations = three_sites(protocol, [LOST], 40, 7, **changes)
+    late = operations[operations.sent_ns > 4e9]
+    assert world.transfers.completed[2] == 1
+    assert max(late.answered_ns - late.sent_ns) < 0.4e9

@@ -240,7 +240,7 @@ def test_lost_state_is_unrecoverable_with_a_quorum_of_one() -> None:
 
 def test_a_replica_that_awaits_a_chunk_does_not_report_its_large_backlog() -> None:
     """Replica 1 has accepted over a chunk behind a gap. A late Accept moves it past the slot of its latest Fetch."""
-    large = [Command(1, sequence, "put", "x", sequence, CHUNK_BYTES * 2 // 3) for sequence in range(1, 7)]
+    large = [Command(1, sequence, "put", "x", sequence, CHUNK_BYTES) for sequence in range(1, 7)]
     network = Network(MultiPaxos, first_leader=0)
     network.exchange()
     network.submit(0, *large[:2])
@@ -260,3 +260,15 @@ def test_a_replica_that_awaits_a_chunk_does_not_report_its_large_backlog() -> No
     damage_disk(network, 2)
     network.deliver(2, 1, RepairQuery)
     assert [type(message) for source, _, message in network.world.in_flight if source == 1] == [Chosen]
+
+
+@pytest.mark.parametrize(("size", "count"), [(CHUNK_BYTES // 2, 2), (CHUNK_BYTES // 3, 3), (CHUNK_BYTES, 1)])
+def test_a_chunk_is_filled_although_its_last_value_does_not_fit(size, count) -> None:
+    """Otherwise values of half a chunk would be fetched at half of Raft's rate."""
+    network = Network(MultiPaxos, first_leader=0)
+    network.exchange()
+    network.submit(0, *[Command(1, sequence, "put", "x", sequence, size) for sequence in range(1, 6)])
+    network.exchange(among={0, 2})
+    network.fire(0, "heartbeat")
+    network.exchange(keep=Chosen)
+    assert [len(chosen.commands) for _, _, chosen in network.in_flight(Chosen)] == [count]
