@@ -36,6 +36,17 @@ def test_the_navigation_has_every_page_of_the_manual_once():
     assert len(listed) == len(set(listed))
 
 
+def test_the_navigation_shows_each_page_in_its_book():
+    _start, *books, _project = sections(ROOT).items()
+    found = {
+        (section.partition(":")[0], path.split("/")[1])
+        for section, pages in books
+        for path in pages.values()
+        if path.startswith("docs/")
+    }
+    assert found == {("Guide", "guide"), ("Reference", "reference"), ("Internals", "internals")}
+
+
 def test_the_navigation_opens_with_the_installation_the_tasks_and_the_worked_questions():
     start, tasks, questions, *_ = sections(ROOT).values()
     assert "docs/guide/installation.md" in start.values()

@@ -43,9 +43,8 @@ def on_config(config: MkDocsConfig) -> None:
         section: [{title: _name(path)} for title, path in pages.items()] for section, pages in sections(_ROOT).items()
     }
     start = listed.pop("Start")  # MkDocs finds the landing page, to which the logo links, only outside a section
-    questions, *others = ({section: pages} for section, pages in listed.items())
     interactive = {"Interactive": [{title: link} for title, link in ENTRANCES.items()]}
-    config.nav = [*start, questions, interactive, *others]
+    config.nav = [*start, interactive, *({section: pages} for section, pages in listed.items())]
     config.theme.static_templates.discard("404.html")  # it would need the address of the site
 
 

@@ -4,6 +4,8 @@ import posixpath
 from pathlib import Path
 from typing import Final
 
+from lxml.html import HtmlElement
+
 from tools.website.pages import render
 
 ENTRANCES: Final = {
@@ -14,11 +16,16 @@ ENTRANCES: Final = {
 """The interactive pages, by title."""
 _START: Final = {"Overview": "README.md", "Installation": "docs/guide/installation.md", "Manual": "docs/README.md"}
 _PROJECT: Final = {
-    "Further findings": "docs/guide/findings.md",
     "Results": "results/README.md",
     "Changelog": "CHANGELOG.md",
     "Contributing": "CONTRIBUTING.md",
 }
+
+
+def _section(link: HtmlElement) -> str:
+    """Return the book in which the index has ``link``, with its part if the book has several, as in "Guide: Tasks"."""
+    book, nearest = (link.xpath(path)[-1] for path in ("preceding::h2", "preceding::h2 | preceding::h3"))
+    return book.text_content() if nearest is book else f"{book.text_content()}: {nearest.text_content()}"
 
 
 def sections(root: Path) -> dict[str, dict[str, str]]:
@@ -36,6 +43,5 @@ def sections(root: Path) -> dict[str, dict[str, str]]:
     paths = {link: path for path, link in chosen.items()}
     found: dict[str, dict[str, str]] = {}
     for link in filter(paths.__contains__, links):
-        section = link.xpath("preceding::h2")[-1].text_content()
-        found.setdefault(section, {})[link.text_content()] = paths[link]
+        found.setdefault(_section(link), {})[link.text_content()] = paths[link]
     return {"Start": _START, **found, "Project": _PROJECT}
