@@ -29,7 +29,7 @@ from consensus_bench.report.topics import latency, outage_times, throughput
 from tests.note_outputs import is_in, lost_notes, plain
 from tools.combinations import forked
 from tools.combinations.checks import Check
-from tools.combinations.generate import Command
+from tools.combinations.command import Command
 
 SLOW = "--set profile.receive_us=300 --set profile.send_us=0.5 --set profile.execute_us=500"
 THREE_SLOW = f"--sites Virginia,Dublin,Tokyo --no-sweeps {SLOW}"
@@ -199,8 +199,7 @@ def run(name, out):
         done = forked.run(partial(forked.command, [*arguments, "--out", str(out)]), cap_s=300)
         return f"$ consensus-bench {COMMANDS[name]}\n{done.err}{done.out}[status {done.status}]\n", []
 
-    kind = "latency" if "compare" in arguments and "--no-sweeps" in arguments else arguments[0]
-    check = Check(Command(kind, arguments), out, number=[*COMMANDS].index(name))
+    check = Check(Command.parse(COMMANDS[name]), out, number=[*COMMANDS].index(name))
     check.run()
     return check.transcript, check.problems
 

@@ -1,35 +1,16 @@
-"""Ordinary commands give their pinned output, and what they advise runs. A release also needs a larger sample read."""
+"""Ordinary commands give their pinned output, and what they advise runs."""
 
 import os
 import subprocess
 import sys
-from itertools import islice
 
 import pytest
 from pinned_commands import COMMANDS, PINS
 
 from tools.combinations import forked
 from tools.combinations.checks import Check
-from tools.combinations.factors import FACTORS
-from tools.combinations.generate import Command, commands
+from tools.combinations.command import Command
 from tools.results.pages import ROOT
-
-SEED = 801
-SAMPLE = 12
-
-
-def drawn(seed):
-    return [*islice(commands(seed), SAMPLE)]
-
-
-def test_a_seed_determines_the_commands():
-    assert drawn(SEED) == drawn(SEED) != drawn(SEED + 1)
-
-
-def test_the_sample_has_every_kind_of_command_and_names_its_sites():
-    sample = drawn(SEED)
-    assert {command.kind for command in sample} == {*FACTORS}
-    assert [word for command in sample for word in command.arguments if "{" in word] == []
 
 
 @pytest.mark.parametrize(
@@ -45,7 +26,7 @@ def test_the_sample_has_every_kind_of_command_and_names_its_sites():
 )
 def test_a_crash_a_wrong_refusal_and_broken_text_are_problems(status, out, err, problems, tmp_path, monkeypatch):
     monkeypatch.setattr(forked, "run", lambda *_: forked.Outcome(status, out, err, 0.0))
-    check = Check(Command("plan", ["plan"]), tmp_path, number=6)
+    check = Check(Command.parse("plan"), tmp_path, number=6)
     check.run()
     assert len(check.problems) == problems
 

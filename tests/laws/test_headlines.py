@@ -15,12 +15,11 @@ from study_folder import study
 
 import consensus_bench
 from consensus_bench.report.document.headline import headline
-from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.document.winners import verdicts_as_data
 from consensus_bench.report.study.folder import StudyReport
+from tools.combinations.headline_law import NUMBER, unquoted_numbers
 
 RESULTS = Path(__file__).parents[2] / "results"
-NUMBER = re.compile(r"\d[\d,.]*\d|\d")
 
 values = st.sampled_from([0, 0.83, 80, 97, 100, 103, 160, 1255, math.inf, math.nan])
 plain = st.builds(near, values, st.sampled_from([0, 0.02, 0.3]))
@@ -39,11 +38,8 @@ def topics(draw):
 
 
 def check(each):
-    said = headline(each)
-    table = topic_table(each)
-    shown = {number for cells in (table.columns, *table.rows) for cell in cells for number in NUMBER.findall(cell)}
-    assert said.text
-    assert {*NUMBER.findall(" ".join([said.text, *said.details]))} <= shown, said
+    assert headline(each).text
+    assert unquoted_numbers(each) == set()
 
 
 @pytest.mark.slow

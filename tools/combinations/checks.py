@@ -1,4 +1,4 @@
-"""Runs a generated command and what its user would do next, and notes what looks wrong."""
+"""Runs a command with its report, and what its user would do next, and notes crashes and broken text."""
 
 import json
 import re
@@ -11,20 +11,36 @@ from typing import Final
 
 import consensus_bench
 from tools.combinations import forked
-from tools.combinations.generate import Command
+from tools.combinations.command import Command
 
-_JUNK: Final = re.compile(
+JUNK: Final = re.compile(
     r".{0,50}(?:(?<![\w-])(?:nan|NaN|inf|<NA>|NaT)\b|[^.:|\n] None\b|\w+Warning|\(\)|\w \.(?: |$)| , ).{0,40}"
 )
-_RIGHT_REFUSAL: Final = re.compile(
+RIGHT_REFUSAL: Final = re.compile(
     r"reads' = \w+: choose from|cannot be combined with|planner supports only|too few voters|needs a group for each"
     r"|EPaxos has no leader|hand-over is not supported by"
 )
-_ANSWERED: Final = (0, 1, 3)
+START_CAP_S: Final = 1
+"""An advised command is only started, to see whether it is accepted."""
 _RUN_CAP_S: Final = 300
 _FOLLOW_UP_CAP_S: Final = 60
 _TURNS: Final = 7
 """The follow-ups cost as much as the run, so the commands take turns with them."""
+
+
+def advised_commands(out: str) -> list[str]:
+    """Find the printed commands that simulate or plot."""
+    return re.findall(r"^(?:Next:)? +consensus-bench (?!report|view)(.*)", out, re.MULTILINE)
+
+
+def start(line: str, folder: str) -> None:
+    arguments = [*shlex.split(line), "--out", folder]
+    forked.command(arguments if arguments[0] == "plot" else [*arguments, "--jobs", "1"])
+
+
+def is_viewable(command: Command) -> bool:
+    """Whether `view` can replay it in a moment."""
+    return command.name == "failover" or (command.name == "compare" and bool(command.values("--no-sweeps")))
 
 
 class Check:
@@ -40,17 +56,17 @@ class Check:
 
     def run(self) -> None:
         arguments = [*self._command.arguments, "--jobs", "1", "--out", str(self._folder)]
-        first = self._step("run", partial(forked.command, arguments), (*_ANSWERED, 2), _RUN_CAP_S)
+        first = self._step("run", partial(forked.command, arguments), (*forked.ANSWERED, 2), _RUN_CAP_S)
         self.transcript = f"$ consensus-bench {shlex.join(arguments)}\n{first.err}{first.out}[status {first.status}]\n"
-        if first.status == 2 and not _RIGHT_REFUSAL.search(first.err):
+        if first.status == 2 and not RIGHT_REFUSAL.search(first.err):
             self.problems.append(f"refused: {first.err.strip()}")
-        if first.status not in _ANSWERED:
+        if first.status not in forked.ANSWERED:
             return
 
         report = "".join(file.read_text(encoding="utf-8") for file in self._folder.glob("*.md"))
-        self.problems += [f"junk: {found}" for found in _JUNK.findall(first.err + first.out + report)[:3]]
+        self.problems += [f"junk: {found}" for found in JUNK.findall(first.err + first.out + report)[:3]]
         self._follow_up(first)
-        if self._command.kind != "plan":
+        if self._command.name != "plan":
             self._repeat(report, first.status)
 
     def _step(
@@ -64,16 +80,14 @@ class Check:
 
     def _follow_up(self, first: forked.Outcome) -> None:
         folder = str(self._folder)
-        advice = re.search(r"Next: +consensus-bench (?!report|view)(.*)", first.out)
+        advice = advised_commands(first.out)
         if self._turn == 0:
             self._step("load", lambda: str(consensus_bench.load(folder).scores), [0])
-        elif self._turn in (1, 5) and advice:  # only started, to see whether it is accepted
-            arguments = [*shlex.split(advice[1]), "--out", f"{folder}-next"]
-            one_process = [] if arguments[0] == "plot" else ["--jobs", "1"]
-            self._step("next", partial(forked.command, arguments + one_process), [0, forked.CAPPED], cap_s=1)
-        elif self._turn == 3 and self._command.kind != "plan":
+        elif self._turn in (1, 5) and advice:
+            self._step("next", partial(start, advice[-1], f"{folder}-next"), [0, forked.CAPPED], START_CAP_S)
+        elif self._turn == 3 and self._command.name != "plan":
             self._step("details", partial(forked.command, ["report", folder, "--details"]), [0, first.status])
-        elif self._turn == 4 and self._command.kind in ("latency", "failover"):
+        elif self._turn == 4 and is_viewable(self._command):
             self._step("view", partial(forked.command, ["view", folder, "--out", f"{folder}.html"]), [0])
 
     def _repeat(self, report: str, status: int) -> None:

@@ -4,6 +4,7 @@ import gc
 import os
 import pkgutil
 import resource
+import signal
 import sys
 import traceback
 from collections.abc import Callable
@@ -18,6 +19,7 @@ from matplotlib.layout_engine import ConstrainedLayoutEngine
 
 from consensus_bench import cli
 
+ANSWERED: Final = (0, 1, 3)
 CAPPED: Final = 99
 """The status of an action that reached its limit."""
 _CRASHED: Final = 4
@@ -60,7 +62,8 @@ def run(action: Callable[[], object], cap_s: int) -> Outcome:
             _run_as_child(action, cap_s, out, err)
 
         _, ended, usage = os.wait4(child, 0)
-        status = CAPPED if os.WIFSIGNALED(ended) else os.WEXITSTATUS(ended)
+        status = os.waitstatus_to_exitcode(ended)
+        status = CAPPED if status in (-signal.SIGXCPU, -signal.SIGKILL) else status
         return Outcome(status, out.read_text("utf-8"), err.read_text("utf-8"), usage.ru_utime + usage.ru_stime)
 
 

@@ -1,9 +1,12 @@
-"""Laws that relate the times of a trial to its requests. conftest.py asserts them on every trial of the tests."""
+"""Laws that relate the times of a trial to its requests. They are also asserted on every trial of the tests."""
 
 import math
+from contextlib import contextmanager
 from itertools import groupby
+from unittest.mock import patch
 
 from consensus_bench.experiments.failover.tables import rows_of_trial
+from consensus_bench.measure import trial as trial_module
 from consensus_bench.measure.impact import is_timed_by_writes
 from consensus_bench.measure.light_load import without_hiding_probes
 from consensus_bench.measure.metrics.deadline import are_late, deadline_ns, observation_of
@@ -12,6 +15,21 @@ from consensus_bench.measure.operations import Window
 
 S = 10**9
 MS = 10**6
+
+
+@contextmanager
+def checking_trials(alarm):
+    """Within the block, call ``alarm`` with each law that a trial of this process breaks."""
+    measured_trial = trial_module.measured_trial
+
+    def checked(trial, *arguments, **keywords):
+        outcome = measured_trial(trial, *arguments, **keywords)
+        for law in broken_laws(trial, outcome):
+            alarm(f"{trial.name}: {law}")
+        return outcome
+
+    with patch.object(trial_module, "measured_trial", checked):
+        yield
 
 
 def broken_laws(trial, outcome):

@@ -1,0 +1,29 @@
+"""The alarms that are no faults. An exemption has its reason, and describes a kind of command, never a single one."""
+
+import re
+from typing import Final, NamedTuple
+
+from tools.combinations.runs import Run
+
+
+class Exemption(NamedTuple):
+    law: str
+    alarm: str
+    """A pattern in the alarm."""
+    context: str
+    """A pattern in the command or in what it prints."""
+    reason: str
+
+
+EXEMPTIONS: Final = (
+    Exemption("Heals", "", r"not keep up|overload|saturate", "the screen says that the load is too high"),
+    Exemption("Heals", r"^(mean|p\d+)\w* is", r"ran out of retries", "the screen says why there is none"),
+    Exemption("Fair", "", r"--leader none", "each protocol elects its own leader"),
+)
+
+
+def is_exempt(law: str, alarm: str, run: Run) -> bool:
+    context = f"{run.command} {run.screen}"
+    return any(
+        each.law == law and re.search(each.alarm, alarm) and re.search(each.context, context) for each in EXEMPTIONS
+    )
