@@ -63,7 +63,7 @@ def run(action: Callable[[], object], cap_s: int) -> Outcome:
 
         _, ended, usage = os.wait4(child, 0)
         status = os.waitstatus_to_exitcode(ended)
-        status = CAPPED if status in (-signal.SIGXCPU, -signal.SIGKILL) else status
+        status = CAPPED if status == -signal.SIGXCPU else status
         return Outcome(status, out.read_text("utf-8"), err.read_text("utf-8"), usage.ru_utime + usage.ru_stime)
 
 
@@ -72,7 +72,9 @@ def _run_as_child(action: Callable[[], object], cap_s: int, out: Path, err: Path
     try:
         os.dup2(os.open(out, os.O_WRONLY | os.O_CREAT), sys.stdout.fileno())
         os.dup2(os.open(err, os.O_WRONLY | os.O_CREAT), sys.stderr.fileno())
-        resource.setrlimit(resource.RLIMIT_CPU, (cap_s, cap_s))
+        _, hard_cap_s = resource.getrlimit(resource.RLIMIT_CPU)  # it stays, so that a step may give its own steps more
+        resource.setrlimit(resource.RLIMIT_CPU, (cap_s, hard_cap_s))
+        resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
         action()
         status = 0
     except SystemExit as stop:
