@@ -171,7 +171,7 @@ def test_a_run_ends_at_its_cap_and_is_not_repeated(tmp_path):
 SMALL = "--protocols raft,epaxos --rate 15 --runs 1"
 CROSSED = [
     f"failover {SMALL} --sites Virginia:2,Ohio:2,Oregon --learners Ohio --fault crash:minority --restart-after 1 "
-    "--conflict 25 --retries 0 --client-timeout 500",
+    "--conflict 25 --retries 0 --client-timeout 500 --at 2 --duration 8",
     f"compare {SMALL} --sites Frankfurt,London,Paris --fault crash:follower@2+1,disk=lose --state-size 20MB "
     "--workload zipf --keys-per-command 4 --written-keys 1 --route any --duration 8 --no-sweeps",
 ]

@@ -18,6 +18,7 @@ class Exemption(NamedTuple):
 EXEMPTIONS: Final = (
     Exemption("Heals", "", r"not keep up|overload|saturate", "the screen says that the load is too high"),
     Exemption("Heals", r"^(mean|p\d+)\w* is", r"ran out of retries", "the screen says why there is none"),
+    Exemption("Heals", r"^(detect|elect)_", r"", "a short fault can end before anybody suspects it"),
     Exemption("Fair", "", r"--leader none", "each protocol elects its own leader"),
 )
 
