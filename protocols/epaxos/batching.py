@@ -143,9 +143,11 @@ class Batching(State):
             ctx.persist(instance_id, proposal)
             epaxos.leading[instance_id] = Leading(proposal, 1 << epaxos.me)
             epaxos._record_command(ctx, instance_id, proposal.command, proposal.seq)
-        ctx.broadcast(ctx.keeping_up(epaxos.targets, batch), batch)
+        targets = epaxos.targets
         if epaxos.options.thrifty:
-            epaxos._add_recipients(first, len(commands), epaxos.targets)
+            targets = epaxos._thrifty_voters(commands, vote.deps)
+            epaxos._add_recipients(first, len(commands), targets)
+        ctx.broadcast(ctx.keeping_up(targets, batch), batch)
 
     def extend(self, epaxos: EPaxos, attributes: Attributes, commands: Sequence[Command]) -> Attributes:
         """Return ``attributes`` extended by the known conflicts of all ``commands``."""

@@ -293,6 +293,9 @@ class EPaxos(EPaxosCore):
     def _initial_seq(self, ctx: Context) -> int:
         return EPaxosCore._initial_seq(self, ctx) + self.late_votes.common_delay_ns
 
+    def _thrifty_voters(self, commands: Sequence[Command], deps: Dependencies) -> tuple[int, ...]:
+        return self.late_votes.with_common(self, commands, deps)
+
     def on_pre_accept(self, ctx: Context, source: int, message: PreAccept) -> None:
         """Vote (Figure 3, lines 11-18), unless queueing delays the message or a fence rejects it."""
         if not (self.filters_pre_accepts and self._filter_pre_accept(ctx, source, message)):

@@ -11,13 +11,17 @@ learns of more conflicts early than any other replica, so every leader waits for
 starting the slow path. A command's sequence number is its expected arrival time at the common replica. That
 approximates the order in which dependencies form, so a command rarely waits for a command that was submitted later.
 The wait ends once that vote is later than the round-trip times predict, so a slow common replica is not critical.
+
+A thrifty leader whose quorum lacks the common replica asks it too, but only about commands with an unexecuted conflict.
+Otherwise the common replica would never vote on that leader's commands, and a hot key would stall.
 """
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, ClassVar, Final
 
-from consensus_bench.contract import Cluster, Context, State
+from consensus_bench.contract import Cluster, Command, Context, State
 from consensus_bench.protocols.common.quorums import majority
-from consensus_bench.protocols.epaxos.attributes import InstanceId
+from consensus_bench.protocols.epaxos.attributes import Dependencies, InstanceId
 from consensus_bench.protocols.epaxos.core import EPaxosCore
 from consensus_bench.protocols.epaxos.messages import Leading
 
@@ -106,6 +110,19 @@ class LateVotes(State):
                 EPaxosCore._commit_fast(epaxos, ctx, leading)
 
     # --- the vote of the common replica -------------------------------------------------------------------------------
+
+    def with_common(self, epaxos: EPaxos, commands: Sequence[Command], deps: Dependencies) -> tuple[int, ...]:
+        """Return the peers of a thrifty quorum, and the common replica if a command has an unexecuted conflict."""
+        targets = epaxos.targets
+        common = self.common
+        if common == epaxos.me or common in targets:
+            return targets
+        if epaxos.suspected >> common & 1 or epaxos.peers.cost_ns(common) > epaxos.peers.expected_ns[common]:
+            return targets  # it is down or slow, and more work would not help it
+        for command in commands:
+            if not epaxos.graph.all_executed(command, deps):
+                return (*targets, common)
+        return targets
 
     def await_common(self, epaxos: EPaxos, leading: Leading, late: bool) -> bool:
         """Whether to delay phase 2 until the common replica has voted. ``late`` means that phase 1 has timed out."""

@@ -192,6 +192,38 @@ def test_the_slow_path_does_not_wait_for_a_common_replica_that_was_not_asked():
     assert cluster.notes == [("slow_path", put(1))]
 
 
+@pytest.mark.parametrize("batch_size", [1, 2])
+def test_only_a_command_with_an_unexecuted_conflict_also_goes_to_the_common_replica(batch_size):
+    places = (0, 1, 2, 20, 21)
+    delay_ns = tuple(tuple(abs(a - b) * MS for b in places) for a in places)
+    cluster = EPaxosCluster(5, thrifty=True, batch_size=batch_size, delay_ns=delay_ns)
+    leader = cluster.replicas[0]
+    leader.late_votes.common = 3
+
+    def voters(client):
+        """Submit a write of the shared key, as the last of a batch, and return the peers that are asked."""
+        held = len(cluster.messages)
+        submit(cluster, 0, *[put(client + 10, f"own{client}"), put(client)][-batch_size:])
+        return {to for _, to, message in cluster.messages[held:] if isinstance(message, PreAccept | PreAcceptBatch)}
+
+    assert voters(1) == {1, 2}
+    assert voters(2) == {1, 2, 3}
+    cluster.settle()
+    assert voters(3) == {1, 2}
+
+
+@pytest.mark.slow
+def test_a_hot_key_is_served_although_no_replica_is_in_every_nearest_quorum():
+    """Without the common replica's votes, none of these writes is ever executed."""
+    settings = {"protocols": ["epaxos"], "runs": 1, "no_sweeps": True, "warmup": 0.5, "duration": 2.5, "rate": 500}
+    settings |= {"sites": ["Frankfurt", "Ohio", "Sydney", "Mumbai", "Tokyo"], "workload": {"conflict": 100}}
+    [run] = plan(prepare(make_scenario(settings | {"options": {"epaxos": {"thrifty": True}}})))
+    world = World(replace(run.settings, drain_s=0.0))
+    world.run()
+    offered, served = ((getattr(operations_of(world), name) >= 1.5e9).sum() for name in ("due_ns", "answered_ns"))
+    assert served >= 0.9 * offered > 400
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("batch_ms", [0, 150])
 def test_busy_replicas_serve_their_load(batch_ms):
