@@ -18,7 +18,7 @@ ALL_OPERATIONS: Final = "all"
 
 
 class Split(NamedTuple):
-    """A row of causes.csv, without its last two cells. docs/reference/output.md describes the columns."""
+    """A row of causes.csv, without its last two cells. docs/reference/columns.md describes the columns."""
 
     protocol: str
     workload: str

@@ -17,7 +17,7 @@ DISK: Final = RESOURCES_THAT_LIMIT["disk_bandwidth"]
 class Cost(msgspec.Struct, frozen=True):
     """The bottleneck's capacity and cost per operation.
 
-    docs/reference/output.md describes the fields, which are columns.
+    docs/reference/columns.md describes the fields, which are columns.
     """
 
     bottleneck_us_per_op: float | None = None
@@ -52,7 +52,7 @@ SITE_SEPARATOR: Final = "|"
 class Maximum(NamedTuple):
     """The result of one search, or the mean of a protocol's searches.
 
-    docs/reference/output.md describes the columns.
+    docs/reference/columns.md describes the columns.
     """
 
     max_throughput_ops: Annotated[float, Column(RATE, "Max throughput", section="Throughput", digits=0)]

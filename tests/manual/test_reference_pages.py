@@ -29,7 +29,7 @@ def page(name):
 
 
 @pytest.mark.skipif(consensus_bench.IS_COMPILED, reason="compiled classes have no docstrings")
-@pytest.mark.parametrize("name", ["cli.md", "api.md", "scenarios.md"])
+@pytest.mark.parametrize("name", ["cli.md", "api.md", "scenarios.md", "columns.md"])
 def test_page_is_current(name):
     render = runpy.run_path(str(DOCS.parent / "tools/reference_pages.py"))["render"]
     assert page(name).splitlines() == render(name).splitlines(), "run `python tools/reference_pages.py`"
@@ -109,3 +109,14 @@ def test_a_workloads_keyword_has_the_type_of_its_values():
 def test_the_keyword_types_are_current():
     generator = runpy.run_path(str(DOCS.parent / "tools/reference_pages.py"))
     assert generator["KEYWORD_TYPES"].read_text(encoding="utf-8") == generator["keyword_types"](), "run `make docs`"
+
+
+def test_a_table_of_columns_follows_its_declaration():
+    columns = runpy.run_path(str(DOCS.parent / "tools/reference_pages.py"))["columns"]
+    declared = ["folder.latency_tables:BOUNDS"]
+    rows = columns(declared, {"*_ms": "A time", "metric floor_ms": "Others"}).splitlines()[2:]
+    assert rows == ["| `bound_ms` | A time |", "| `metric`, `floor_ms` | Others |"]
+    with pytest.raises(ValueError, match="describe the column metric"):
+        columns(declared, {"*_ms": "A time"})
+    with pytest.raises(ValueError, match="has no column gone"):
+        columns(declared, {"*": "Any", "gone": "Removed"})
