@@ -11,7 +11,10 @@ import consensus_bench
 from consensus_bench.cli import group
 
 KNOWN = pd.read_csv(Path(__file__).with_name("known_faults.csv"))
-TOO_FEW_RUNS = ("closed1",)
+WITHHELD = {
+    "closed1": "uncertain",  # four runs are too few
+    "flap": "not ranked",  # the fault never ends, so EPaxos' shorter downtime is only a lower bound
+}
 
 
 @pytest.mark.slow
@@ -36,4 +39,4 @@ def test_a_known_fault_has_its_times_and_its_verdict(name, tmp_path):
         [found] = consensus_bench.load(tmp_path).winners
         verdict = ", ".join(found["winners"]) if found["kind"] == "win" else found["kind"]
         allowed = verdicts.split(" or ")
-        assert verdict in allowed or (verdict == "uncertain" and ("tie" in allowed or name in TOO_FEW_RUNS))
+        assert verdict in (*allowed, WITHHELD.get(name)) or (verdict == "uncertain" and "tie" in allowed)

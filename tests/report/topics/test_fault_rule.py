@@ -50,6 +50,12 @@ def test_a_trade_off_needs_a_clear_lead_in_both_rows():
     assert outcome(harmed("a", 1000, 80), harmed("b", 2000, 20)) == "trade-off"
 
 
+def test_a_lead_that_more_trials_cannot_confirm_is_not_ranked():
+    still_down = harmed("a", 1000, 80, down_at_end_share=0.3)
+    assert outcome(still_down, harmed("b", 4000, 20)) == "not ranked"
+    assert outcome(still_down, harmed("b", 4000, 20), harmed("c", 9000, 200)) == "not ranked"
+
+
 def test_one_clear_pair_makes_no_trade_off_in_a_row_that_is_unclear():
     topic = topic_of(harmed("a", 2400, [113, 173] * 4), harmed("b", 2400, 130), harmed("c", 1000, 151))
     assert best_column(topic) == {"the average user": "c", "latency rises by (after)": "unclear"}
