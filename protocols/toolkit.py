@@ -1,4 +1,4 @@
-"""The building blocks for a new protocol, beyond ``consensus_bench.contract`` (docs/adding-a-protocol.md)."""
+"""The building blocks for a new protocol, beyond ``consensus_bench.contract`` (docs/guide/adding-a-protocol.md)."""
 
 from consensus_bench.protocols.common.flow_control import chunk_bytes, command_bytes, count_fitting, resend_bytes
 from consensus_bench.protocols.common.quorums import majority

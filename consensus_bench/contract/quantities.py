@@ -1,4 +1,4 @@
-"""Parses numbers with units, such as "500ms", "2 %", "10k" and "250MB/s" (docs/scenarios.md#units).
+"""Parses numbers with units, such as "500ms", "2 %", "10k" and "250MB/s" (docs/reference/scenarios.md#units).
 
 Each setting has a ``Unit``, which a bare number counts. Any other unit of the same kind is converted to it.
 """

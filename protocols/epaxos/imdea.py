@@ -1,4 +1,7 @@
-"""EPaxos with its options set to behave as that of imdea-software/swiftpaxos. docs/options.md gives their sources."""
+"""EPaxos with its options set to behave as that of imdea-software/swiftpaxos.
+
+docs/guide/options.md gives their sources.
+"""
 
 from typing import Literal
 

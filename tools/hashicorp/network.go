@@ -1,6 +1,7 @@
 // Package reference measures the unmodified hashicorp/raft, with its own NetworkTransport, on an emulated network.
 //
-// It runs in virtual time (testing/synctest), so it is built as a test binary. docs/validation.md describes it.
+// It runs in virtual time (testing/synctest), so it is built as a test binary.
+// docs/internals/validation.md describes it.
 package reference
 
 import (

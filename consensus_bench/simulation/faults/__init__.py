@@ -1,4 +1,4 @@
-"""Fault definitions and fault injection (docs/faults.md)."""
+"""Fault definitions and fault injection (docs/reference/faults.md)."""
 
 from consensus_bench.simulation.faults.kinds import AnyFault as AnyFault
 from consensus_bench.simulation.faults.kinds import Fault as Fault

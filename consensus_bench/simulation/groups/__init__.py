@@ -1,1 +1,4 @@
-"""Many independent groups of a log protocol on shared machines: the protocols ``NAME+groups`` (docs/groups.md)."""
+"""Many independent groups of a log protocol on shared machines: the protocols ``NAME+groups``.
+
+See docs/guide/groups.md.
+"""

@@ -22,7 +22,7 @@ replicas abstain from different instances, whose recoveries could wait for each 
 
 Of two conflicting candidates that omit each other, a replica with either record intact thus rules itself out for one.
 Their fast quorums intersect, so one of them is rejected unless a replica is down or has lost both records. Then either
-may have been acknowledged, and the recoveries must wait (docs/epaxos.md).
+may have been acknowledged, and the recoveries must wait (docs/internals/epaxos.md).
 
 A decision that the peers have compacted arrives as a snapshot (snapshots.py).
 """

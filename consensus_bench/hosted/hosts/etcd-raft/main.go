@@ -1,4 +1,5 @@
-// A host for go.etcd.io/raft/v3. It turns requests into RawNode calls, and each Ready into effects (docs/hosts.md).
+// A host for go.etcd.io/raft/v3. It turns requests into RawNode calls, and each Ready into effects.
+// docs/internals/host-protocol.md describes its interface.
 package main
 
 import (

@@ -1,4 +1,4 @@
-//! The host protocol (docs/hosts.md): its requests, its effects, and the loop that serves them.
+//! The host protocol (docs/internals/host-protocol.md): its requests, its effects, and the loop that serves them.
 
 mod effects;
 mod requests;

@@ -1,4 +1,4 @@
-//! A host for the omnipaxos crate. docs/hosts.md describes its interface.
+//! A host for the omnipaxos crate. docs/internals/host-protocol.md describes its interface.
 
 mod connection;
 mod messages;

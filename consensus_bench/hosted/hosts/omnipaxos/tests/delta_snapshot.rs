@@ -1,4 +1,4 @@
-//! Reproduces the lost entry of docs/library-bugs.md with the library alone.
+//! Reproduces the lost entry of docs/internals/library-bugs.md with the library alone.
 
 mod cluster;
 

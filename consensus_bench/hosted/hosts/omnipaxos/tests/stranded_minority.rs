@@ -1,4 +1,4 @@
-//! Reproduces the stranded minority of docs/library-bugs.md with the library alone.
+//! Reproduces the stranded minority of docs/internals/library-bugs.md with the library alone.
 
 mod cluster;
 

@@ -1,4 +1,4 @@
-//! A host for the raft crate (raft-rs). docs/hosts.md describes its interface.
+//! A host for the raft crate (raft-rs). docs/internals/host-protocol.md describes its interface.
 
 mod node;
 mod store;

@@ -1,4 +1,4 @@
-//! Reproduces the stale read of docs/library-bugs.md with the library alone: no host code, no
+//! Reproduces the stale read of docs/internals/library-bugs.md with the library alone: no host code, no
 //! simulator, and the crate's own `MemStorage`.
 //!
 //! The network only delays and loses messages. The second copy of the request is a retry by the
