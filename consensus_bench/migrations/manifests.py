@@ -81,18 +81,6 @@ def migrate_manifest(stored: Mapping[str, Any]) -> Data:
     return manifest
 
 
-def migrate_plan(stored: Mapping[str, Any]) -> Data:
-    """Name the advised deployment, which releases up to 0.12.0 did not store. All verdicts on limits were its own."""
-    if "advised" in stored and stored["advised"] is not None:
-        return dict(stored)
-    first = min(stored["plans"], key=lambda row: row["leader"] is None)
-    same_place = [
-        row for row in stored["plans"] if (row["replicas"], row["leader"]) == (first["replicas"], first["leader"])
-    ]
-    advised = min(same_place, key=lambda row: (row["protocol"] == "multi-paxos", row["protocol"]))
-    return {**stored, "advised": {**advised, "limits": stored.get("limits", [])}}
-
-
 def _table(value: Any) -> Mapping[str, Any]:
     return value if isinstance(value, Mapping) else {}
 

@@ -40,6 +40,8 @@ class Conditions(NamedTuple):
         changes: dict[str, Any] = {"profile": resolved(profile)}
         if timeouts := self.timeouts:
             changes["options"] = dict.fromkeys(deployment.protocols, timeouts.options())
+        if self.system and (client := self.system.client):
+            changes |= {"client_timeout_ms": client.timeout_ms, "drop_after_ms": client.drop_after_ms}
         if deployment.witnesses and not self.has_witnesses:
             changes = merged(changes, self._tie_breakers(deployment))
         if self.system and self.system.protocol:  # only CockroachDB has them

@@ -1,11 +1,13 @@
 """Resolves ``--sites`` and the roles' flags to the one placement that the user has stated."""
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from consensus_bench.contract.errors import ConfigError
-from consensus_bench.planner.inputs import chosen_sites, regions
+from consensus_bench.planner.inputs import chosen_sites, named_zones, regions
 from consensus_bench.planner.role_sites import RoleSites
+from consensus_bench.planner.search import region_of
 from consensus_bench.planner.settings import Planning
 from consensus_bench.scenario.flag_values import names
 from consensus_bench.scenario.scenario import MIN_REPLICAS
@@ -35,7 +37,6 @@ class GivenSites(NamedTuple):
 
 def given_sites(topology: Topology, given: Planning) -> GivenSites:
     """Raise ``ConfigError`` unless the flags state a cluster. A role's site may be in ``--sites``, or add to it."""
-    _refuse_search(given)
     listed = regions(topology, "--sites", given.sites or ())
     witnesses = _with_role(topology, "--witnesses", given.witnesses, listed)
     learners = _with_role(topology, "--learners", given.learners, listed)
@@ -51,18 +52,23 @@ def given_sites(topology: Topology, given: Planning) -> GivenSites:
     return found
 
 
-def check_leader(topology: Topology, sites: GivenSites, leader: str) -> None:
-    """Raise ``ConfigError`` unless a full voter is at the site or in the region ``leader``."""
-    if {*topology.find(leader)}.isdisjoint(sites.full):
-        choices = ", ".join(dict.fromkeys(sites.full))
-        raise ConfigError(f"--leader {leader}: --sites has no full voter there; choose from {choices}")
+def check_leader(topology: Topology, flag: str, full: Sequence[str], leader: str) -> None:
+    """Raise ``ConfigError`` unless a ``full`` voter of ``flag`` is at the site or in the region ``leader``."""
+    if {*topology.find(leader)}.isdisjoint(full):
+        choices = ", ".join(dict.fromkeys(full))
+        raise ConfigError(f"--leader {leader}: {flag} has no full voter there; choose from {choices}")
 
 
-def _refuse_search(given: Planning) -> None:
-    for key in SEARCHING:
-        setting = given.declared()[key]
-        if getattr(given, key) != setting.default:
-            raise ConfigError(f"{setting.flag} cannot be combined with --sites, which states the placement")
+def own_zones(topology: Topology, given: Planning, replicas: Sequence[str]) -> list[str]:
+    """Return the zones that the user has named for the ``replicas`` of a cluster. The leader's comes first."""
+    flags = (given.sites, given.witnesses, given.learners) if given.sites else (given.today,)
+    listed = [name for each in flags for name in each or () if not chosen_sites(topology, name)]
+    of_leader = named_zones(topology, [given.leader] if given.leader else [])
+    of_replicas = named_zones(topology, names("--sites", listed))
+    found = list(dict.fromkeys(of_leader + of_replicas))
+    if of_leader and Counter(region_of(topology, zone) for zone in found) - Counter(replicas):
+        raise ConfigError(f"--leader {given.leader}: no replica is there; choose from {', '.join(of_replicas)}")
+    return found
 
 
 def _with_role(topology: Topology, flag: str, given: Sequence[str], listed: Sequence[str]) -> list[str]:

@@ -10,7 +10,7 @@ from consensus_bench.measure.limits import Limit
 from consensus_bench.planner.limits import with_verdicts
 from consensus_bench.planner.ranking import Ranking
 from consensus_bench.planner.request import PlanRequest
-from consensus_bench.planner.results import Plan, Validation
+from consensus_bench.planner.results import NOTICEABLE_WAIT_MS, Plan, Validation
 from consensus_bench.planner.search import Demand, Deployment, Placement
 from consensus_bench.planner.simulations.failures import simulated_failures, with_next_latencies
 from consensus_bench.planner.simulations.role_effects import role_effects
@@ -18,6 +18,7 @@ from consensus_bench.planner.simulations.scenarios import tune_timeouts
 from consensus_bench.planner.simulations.steady_state import kind_shares, saved_scenario, steady_state
 from consensus_bench.planner.simulations.traffic import monthly_traffic, traffic_of
 from consensus_bench.planner.systems.settings import at_default
+from consensus_bench.scenario.given import merged
 
 
 def proven(lab: Lab, request: PlanRequest, ranking: Ranking) -> Plan:
@@ -52,7 +53,8 @@ def _with_timeouts(lab: Lab, plan: Plan, demand: Demand, tuned: Deployment | Non
 def _with_steady_state(lab: Lab, plan: Plan, placement: Placement, limits: Sequence[Limit]) -> Plan:
     """Take all latencies from one run of the advised deployment's scenario, and add the verdicts on ``limits``."""
     demand = placement.demand
-    state = steady_state(lab, placement, plan.advised, **saved_scenario(plan, demand, plan.advised, limits))
+    scenario = saved_scenario(plan, demand, plan.advised, limits)
+    state = steady_state(lab, placement, plan.advised, **scenario)
     plan, violated = with_verdicts(plan, placement, lab)
     mean_ms = state.mean_ms("", demand.users)
     validation = Validation(
@@ -62,7 +64,23 @@ def _with_steady_state(lab: Lab, plan: Plan, placement: Placement, limits: Seque
         write_ms=state.mean_ms("write", demand.users),
         p99_ms={kind: state.p99_ms(kind, demand.users) for kind in kind_shares(demand)},
     )
+    if _may_wait_for_calls(plan, validation.write_ms):
+        unlimited = merged(scenario, {"options": {plan.advised.main_protocol: {"max_inflight": 0}}})
+        control = steady_state(lab, placement, plan.advised, **unlimited)
+        validation = msgspec.structs.replace(
+            validation,
+            violated=(*validation.violated, *control.violated),
+            unlimited_write_ms=control.mean_ms("write", demand.users),
+        )
     return msgspec.structs.replace(plan, validation=validation)
+
+
+def _may_wait_for_calls(plan: Plan, write_ms: float | None) -> bool:
+    """hashicorp/raft has two calls in flight to a follower, so a write waits for a part of a round trip."""
+    network_ms = plan.advised.write_ms
+    if plan.advised.main_protocol != "raft-hashicorp" or not plan.shows_each_failure or not (write_ms and network_ms):
+        return False
+    return network_ms + NOTICEABLE_WAIT_MS < write_ms < math.inf
 
 
 def _with_failures(lab: Lab, plan: Plan, demand: Demand) -> Plan:

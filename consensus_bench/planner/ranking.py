@@ -6,14 +6,17 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from consensus_bench.contract.errors import ConfigError
 from consensus_bench.contract.phases import phase
+from consensus_bench.contract.text import joined
 from consensus_bench.lab.cpu_limit import cores
 from consensus_bench.measure.limits import warn_of_short_tails
 from consensus_bench.planner.inputs import scraped_rate
 from consensus_bench.planner.limits import with_verdicts
 from consensus_bench.planner.request import PlanRequest
 from consensus_bench.planner.results import DEFAULT_RATE, Plan
-from consensus_bench.planner.search import Deployment, Placement, Search
+from consensus_bench.planner.role_sites import NO_ROLES, RoleSites
+from consensus_bench.planner.search import Deployment, Placement, Search, region_of, zoned_regions
 from consensus_bench.planner.settings import Planning
 from consensus_bench.planner.simulations.steady_state import kind_shares
 from consensus_bench.planner.timeouts import max_rtt_for, timeouts_for
@@ -39,7 +42,10 @@ class Ranking(NamedTuple):
 
 
 def rank(request: PlanRequest, shown: int, on_ranked: Callable[[Plan], None]) -> Ranking:
-    """Find the best ``shown`` deployments of each family. ``on_ranked`` gets them before doubtful ones are checked."""
+    """Find the best ``shown`` deployments of each family. ``on_ranked`` gets them before doubtful ones are checked.
+
+    With ``--sites`` it is called twice: before the search for a better placement, and after it.
+    """
     as_requested = request.placement(request.topology, request.requested_demand)
     listed = request.also_named if request.needs_own_search else [*request.own, *request.also_named]
     everything = _search(request, as_requested, request.searched, "ranking the deployments", listed)
@@ -50,9 +56,13 @@ def rank(request: PlanRequest, shown: int, on_ranked: Callable[[Plan], None]) ->
     requested = everything.for_protocols(request.protocols)
     raft = _raft_deployment(request, found, requested)
     ranked = _ranking(request, placement, found, everything, shown)
+    ranked = _with_best_leader(request, placement, ranked)
     ranked = _with_nearest_clients(request, ranked)
     ranked, _ = with_verdicts(ranked, placement)
     on_ranked(ranked)
+    if request.sites:
+        ranked = _with_best_placement(request, placement, ranked)
+        on_ranked(ranked)
 
     return Ranking(_with_doubtful_round_trips(request, ranked, raft), placement, requested, raft)
 
@@ -80,12 +90,77 @@ def _search(
             roles=request.roles,
             threads=given.jobs or cores(),
             advance=advance,
-            min_distance_km=given.min_distance_km,
+            min_distance_km=0 if request.sites else given.min_distance_km,
             today=request.today or (),
-            most_zones=request.most_zones,
+            most_zones=None if request.sites else request.most_zones,
             only=request.sites,
             first_only=[name for name in protocols if name not in listed],
         )
+
+
+def _of_cluster(request: PlanRequest, placement: Placement) -> Deployment:
+    """Evaluate the request's own sites, with a leader unless all its protocols are leaderless."""
+    found = _search(request, placement, request.own, "ranking the leaders", request.own)
+    return _best_with_leader(found) or found.best[0]
+
+
+def _todays(request: PlanRequest, placement: Placement) -> Deployment | None:
+    if request.today is None:
+        return None
+    return _of_cluster(request.of_cluster(request.today, NO_ROLES, request.todays_leader), placement)
+
+
+def _with_best_leader(request: PlanRequest, placement: Placement, plan: Plan) -> Plan:
+    """If another leader beats the given one, add that deployment. A cluster that already runs then prefers it."""
+    own = plan.with_given_leader
+    if own is None:
+        return plan
+    groups = (own.replicas, own.witnesses, own.learners)
+    sites, witnesses, learners = ([region_of(plan.topology, site) for site in each] for each in groups)
+    best = _of_cluster(request.of_cluster(sites, RoleSites((*witnesses,), (*learners,)), None), placement)
+    if not placement.is_better(best, own):
+        return plan
+
+    plan = msgspec.structs.replace(plan, better_leader=best)
+    if plan.yours is None:  # the user has chosen the leader of a new cluster
+        return plan
+    return plan.replacing(own, msgspec.structs.replace(own, preferred_leaders=best.preferred_leaders))
+
+
+def _with_best_placement(request: PlanRequest, placement: Placement, plan: Plan) -> Plan:
+    """Add what ``plan`` would advise without ``--sites``. If it would refuse, the user still gets the rest."""
+    if isinstance(request.elsewhere, str):
+        return msgspec.structs.replace(plan, no_search=request.elsewhere)
+    anywhere = request.within(request.elsewhere)
+    try:
+        found = _search(anywhere, placement, plan.advised.protocols, "searching for a better placement")
+    except ConfigError as error:
+        return msgspec.structs.replace(plan, no_search=str(error))
+    return msgspec.structs.replace(
+        plan, best_placement=found.best[0], searched=found.ranked, search_limits=_limits_of(anywhere)
+    )
+
+
+def _limits_of(request: PlanRequest) -> str:
+    """Name all that limits the search, as in "3 voters, 1 per region, --avoid Tokyo"."""
+    given = request.given
+    has_measured_zones = zoned_regions(request.topology) and request.most_zones is None
+    flags = {
+        "--leader": request.leader and given.leader,
+        "--candidates": ",".join(given.candidates or ()),
+        "--avoid": ",".join(given.avoid or ()),
+        "--witnesses": ",".join(given.witnesses),
+        "--learners": ",".join(given.learners),
+        "--min-distance": given.min_distance_km and f"{given.min_distance_km:g}",
+        "--outage": given.outage and f"{given.outage:g}",
+    }
+    limits = [
+        f"{joined(map(str, request.sizes), 'or')} voters",
+        f"at most {given.per_region} per {'zone' if has_measured_zones else 'region'}",
+        *(f"{flag} {value}" for flag, value in flags.items() if value),
+        *(f"--limit {each}" for each in given.limits),
+    ]
+    return ", ".join(limits)
 
 
 def _best_with_leader(found: Search) -> Deployment | None:
@@ -123,8 +198,10 @@ def _ranking(request: PlanRequest, placement: Placement, found: Search, everythi
         rows=sorted(rows, key=lambda each: each.protocols != best.protocols),
         sizes=request.sizes,
         has_given_sites=bool(request.sites),
-        has_given_leader=request.leader is not None,
-        today=None if request.today is None else placement.with_best_leader(request.own, request.today),
+        has_given_leader=given.leader is not None,
+        own_zones=request.own_zones,
+        search_limits="" if request.sites else _limits_of(request),
+        today=_todays(request, placement),
         led=led,
         prices=request.prices,
         timeouts=None if led is None else timeouts_for(request.topology, led.voters),
@@ -156,12 +233,13 @@ def _ranking(request: PlanRequest, placement: Placement, found: Search, everythi
 
 
 def _with_nearest_clients(request: PlanRequest, ranked: Plan) -> Plan:
-    """If the clients rotate, add the advice for clients that prefer the nearest replica."""
+    """If the clients rotate, add what those that prefer the nearest replica get, here and at best."""
     if ranked.route != "any":
         return ranked
     placement = request.placement(request.topology, request.demand_via("nearest"))
     found = _search(request, placement, ranked.advised.protocols, "ranking the deployments for other clients")
-    return msgspec.structs.replace(ranked, via_nearest=found.best[0])
+    here_ms = placement.weights @ [*placement.by_site_ms(ranked.advised, "").values()]
+    return msgspec.structs.replace(ranked, via_nearest=found.best[0], via_nearest_ms=float(here_ms))
 
 
 def _leaderless_rival(request: PlanRequest, everything: Search) -> Deployment | None:

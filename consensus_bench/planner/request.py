@@ -1,7 +1,8 @@
 """The arguments of ``plan``, validated and resolved against the latency table."""
 
 import sys
-from collections.abc import Collection
+from collections.abc import Callable, Collection
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -13,7 +14,7 @@ from consensus_bench.inputs.latency.loading import load_topology, named_region, 
 from consensus_bench.inputs.latency.prices import Prices, load_prices
 from consensus_bench.measure.limits import Limit
 from consensus_bench.planner import inputs
-from consensus_bench.planner.given_sites import GivenSites, check_leader, given_sites
+from consensus_bench.planner.given_sites import SEARCHING, GivenSites, check_leader, given_sites, own_zones
 from consensus_bench.planner.role_sites import RoleSites
 from consensus_bench.planner.search import LEADER_BASED, LEADERLESS, Demand, Placement
 from consensus_bench.planner.settings import Planning
@@ -29,6 +30,16 @@ from consensus_bench.topology.geography import too_close
 from consensus_bench.topology.matrix import ZONE_RTT_MS
 
 _NO_ROLES_REASON: Final = "all its replicas vote and order commands, so it has no witnesses or learners"
+
+
+class Space(NamedTuple):
+    """The fields of ``PlanRequest`` that bound the search."""
+
+    candidates: list[str]
+    unmeasured: list[str]
+    roles: RoleSites
+    sizes: list[int]
+    most_zones: int | None = None
 
 
 class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -53,6 +64,7 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
     profile: Profile
     stalls: tuple[Stalls, ...]
     leader: str | None
+    """That of ``sites``, or else the only one that the search may choose."""
     candidates: list[str]
     unmeasured: list[str]
     restricted: list[str]
@@ -62,6 +74,11 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
     """The only placement to rank, in the order of ``Placement.evaluate``. It is empty without ``--sites``."""
     today: list[str] | None
     prices: Prices
+    todays_leader: str | None = None
+    own_zones: list[str] = []
+    """The zones that ``--sites`` or ``--today`` names."""
+    elsewhere: Space | str = ""
+    """With ``sites``, where to search for a better placement, or why that is impossible."""
     most_zones: int | None = None
     """``--per-region`` if it was given. Its default does not limit measured zones, which may all be in one region."""
     needed_per_region: dict[str, int] = {}
@@ -95,6 +112,14 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
             return True
         return self.demand.read_by != self.requested_demand.read_by
 
+    def of_cluster(self, sites: list[str], roles: RoleSites, leader: str | None) -> PlanRequest:
+        """Return the request for exactly these replicas, with this leader or else the best."""
+        return msgspec.structs.replace(self, sites=sites, roles=roles, leader=leader)
+
+    def within(self, space: Space) -> PlanRequest:
+        """Return the request to search ``space``, whatever cluster the user has."""
+        return msgspec.structs.replace(self, sites=[], leader=None, today=None, **space._asdict())
+
     def demand_via(self, route: Route) -> Demand:
         """Return ``demand`` as it would be with that ``--route``."""
         return _system_demand(self.given, msgspec.structs.replace(self.requested_demand, route=route))
@@ -102,7 +127,8 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
     def placement(self, topology: Topology, demand: Demand) -> Placement:
         """Return the search problem, with the requested objective and limits."""
         loss = None if self.given.survive == "none" else self.given.survive
-        return Placement(topology, demand, self.given.objective, loss, [latency_limit(each) for each in self.limits])
+        limits = [latency_limit(each) for each in self.limits]
+        return Placement(topology, demand, self.given.objective, loss, limits, self.own_zones)
 
     @property
     def warnings(self) -> list[str]:
@@ -117,9 +143,11 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
         unjudged = [each for each in self.limits if each.protocol not in ("", *self.own)]
         warnings += [f"--limit {each.protocol}.{each.measure}: gets no verdict with --system" for each in unjudged]
 
-        regions = list(dict.fromkeys(map(named_region, self.today or ())))
-        if close := too_close(self.topology, regions, self.given.min_distance_km):
-            warnings.append(f"--today does not meet --min-distance: {close}")
+        voters = self.sites[: len(self.sites) - len(self.roles.learners)]
+        for flag, sites in (("--sites", voters), ("--today", self.today or [])):
+            regions = list(dict.fromkeys(map(named_region, sites)))
+            if close := too_close(self.topology, regions, self.given.min_distance_km):
+                warnings.append(f"{flag} does not meet --min-distance: {close}")
         return warnings
 
 
@@ -131,12 +159,11 @@ def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
     matrix = matrix.for_folder()
     demand = _demand(given, matrix)
 
-    protocols = inputs.protocols(given.protocols, demand)
     today = None if given.today is None else inputs.regions(matrix, "--today", given.today)
     sites = None if given.sites is None else given_sites(matrix, given)
-    restricted = [] if sites else inputs.restricted(matrix, given, [*demand.users, *(today or ())])
+    restricted = inputs.restricted(matrix, given, [*demand.users, *(today or ()), *(sites.full if sites else ())])
     roles = sites.roles if sites else inputs.roles(matrix, given.witnesses, given.learners, given.avoid, restricted)
-    protocols, not_applicable = _with_roles(protocols, roles)
+    protocols, not_applicable = _with_roles(inputs.protocols(given.protocols, demand), roles)
     own = [SYSTEMS[given.system].protocol] if given.system else protocols
     searched = list(dict.fromkeys([*protocols, *own]))
 
@@ -147,11 +174,14 @@ def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
 
     leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
     clients = list(demand.users)
-    if sites:
-        space = _given_space(matrix, sites, leader, clients)
-    else:
-        space = _search_space(given, named, matrix, roles, leader, clients, restricted)
+    cluster = sites.replicas if sites else today
+    if cluster and leader:
+        check_leader(matrix, "--sites" if sites else "--today", sites.full if sites else cluster, leader)
+    search_space = partial(_search_space, given, named, matrix, roles, None if cluster else leader, clients, restricted)
+    space = _given_space(matrix, sites, clients) if sites else search_space()
+    elsewhere = _space_or_reason(given, search_space) if sites else ""
     used = [*clients, *space.candidates, *space.roles.named, *space.roles.choices, *(today or ())]
+    used += elsewhere.candidates if isinstance(elsewhere, Space) else []
 
     return PlanRequest(
         given=given,
@@ -167,9 +197,12 @@ def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
         limits=limits,
         profile=profile,
         stalls=measurement.stalls if measurement else (),
-        leader=leader,
+        leader=None if today and not sites else leader,
+        todays_leader=leader if today and not sites else None,
+        own_zones=own_zones(matrix, given, cluster) if cluster else [],
+        elsewhere=elsewhere,
         candidates=space.candidates,
-        unmeasured=space.unmeasured,
+        unmeasured=(elsewhere if isinstance(elsewhere, Space) else space).unmeasured,
         restricted=restricted if given.candidates is None else [],
         roles=space.roles,
         sizes=space.sizes,
@@ -180,16 +213,6 @@ def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
     )
 
 
-class _Space(NamedTuple):
-    """The fields of ``PlanRequest`` that bound the search."""
-
-    candidates: list[str]
-    unmeasured: list[str]
-    roles: RoleSites
-    sizes: list[int]
-    most_zones: int | None = None
-
-
 def _search_space(
     given: Planning,
     named: Collection[str],
@@ -198,24 +221,32 @@ def _search_space(
     leader: str | None,
     clients: list[str],
     restricted: list[str],
-) -> _Space:
+) -> Space:
     most = inputs.cluster_sizes(given.replicas, sys.maxsize)[-1]
     candidates, unmeasured = inputs.candidates(
         topology, given.candidates, given.avoid, leader, clients, roles, most, restricted
     )
     roles = inputs.with_measured_choices(topology, roles, clients)
     most_zones = _most_zones(given, candidates, roles) if "per_region" in named else None
-    return _Space(candidates, unmeasured, roles, _sizes(given, topology, candidates, roles, most_zones), most_zones)
+    return Space(candidates, unmeasured, roles, _sizes(given, topology, candidates, roles, most_zones), most_zones)
 
 
-def _given_space(topology: Topology, sites: GivenSites, leader: str | None, clients: list[str]) -> _Space:
+def _space_or_reason(given: Planning, search_space: Callable[[], Space]) -> Space | str:
+    """A table need not allow another placement than the user's, unless flags ask for one."""
+    try:
+        return search_space()
+    except ConfigError as error:
+        if any(getattr(given, key) != given.declared()[key].default for key in SEARCHING):
+            raise
+        return str(error)
+
+
+def _given_space(topology: Topology, sites: GivenSites, clients: list[str]) -> Space:
     """The other candidates only appear on the map, where one can move replicas to them."""
-    if leader is not None:
-        check_leader(topology, sites, leader)
     own = list(dict.fromkeys(sites.replicas))
     topology.select(own, clients)  # refuses a missing round trip
     others = topology.replica_candidates(topology.replica_sites, clients, inputs.FEW_WITH_GAPS)
-    return _Space(list(dict.fromkeys(own + others)), [], sites.roles, [sites.voters])
+    return Space(list(dict.fromkeys(own + others)), [], sites.roles, [sites.voters])
 
 
 def _most_zones(given: Planning, candidates: list[str], roles: RoleSites) -> int:
@@ -227,9 +258,7 @@ def _most_zones(given: Planning, candidates: list[str], roles: RoleSites) -> int
 
 
 def _needed_per_region(given: Planning, topology: Topology) -> dict[str, int]:
-    if given.sites:
-        return {}
-    lists = {"--today": given.today, "--candidates": given.candidates}
+    lists = {"--sites": given.sites, "--today": given.today, "--candidates": given.candidates}
     needed = {flag: inputs.per_region_for(topology, flag, sites) for flag, sites in lists.items() if sites}
     return {flag: count for flag, count in needed.items() if count > given.per_region}
 

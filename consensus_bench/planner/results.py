@@ -22,6 +22,7 @@ from consensus_bench.planner.systems.settings import (
     SystemSettings,
     system_settings,
     vault_settings,
+    with_client,
 )
 from consensus_bench.planner.timeouts import Timeouts, farthest_pair, timeouts_for
 from consensus_bench.scenario.scenario import MIN_REPLICAS
@@ -33,6 +34,8 @@ from consensus_bench.topology.closed_forms import DEFAULT_ROUTE, Route
 TOLERATED_RATE: Final = 0.05
 """The fraction of leader crashes that may be followed by a spurious or failed election before timeouts are raised."""
 DEFAULT_RATE: Final = 200
+NOTICEABLE_WAIT_MS: Final = 5.0
+"""A shorter wait of simulated writes is not traced to its cause."""
 
 Flows = dict[tuple[str, str], float]
 
@@ -86,6 +89,8 @@ class Validation(msgspec.Struct, frozen=True):
     - ``violated``: the names of the violated properties.
     - ``read_ms``, ``write_ms``: the mean latency of each kind of operation that the load has.
     - ``p99_ms``: the p99 of each, or None if it has too few samples.
+    - ``unlimited_write_ms``: that of writes if the leader may have any number of calls in flight. It is measured only
+      if the preset limits them, and writes take clearly longer than the network needs.
     """
 
     mean_ms: float
@@ -93,6 +98,7 @@ class Validation(msgspec.Struct, frozen=True):
     read_ms: float | None = None
     write_ms: float | None = None
     p99_ms: dict[str, float | None] = {}
+    unlimited_write_ms: float | None = None
 
 
 class RoleEffect(msgspec.Struct, frozen=True):
@@ -171,8 +177,17 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     named: Search = Search([], [], 0)
     """The deployments of the protocols that the user has named beside ``system``. Only the JSON output has them."""
     has_given_sites: bool = False
-    """Whether the user has stated the placement, so that at most its leader was searched for."""
+    """Whether the user has stated the placement, which is then ``advised``."""
     has_given_leader: bool = False
+    own_zones: list[str] = []
+    """The zones that the user has named."""
+    better_leader: Deployment | None = None
+    """The replicas of ``with_given_leader`` under their best leader, if that is another."""
+    best_placement: Deployment | None = None
+    """With given sites, the best of the ``searched`` deployments. ``no_search`` says why there is none."""
+    searched: int = 0
+    no_search: str = ""
+    search_limits: str = ""
     failures: list[Failure] = []
     """What a leader crash costs the users under ``main_settings``. With ``shows_each_failure``, the others follow."""
     failures_at_default: list[Failure] = []
@@ -182,6 +197,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """Whether the user gave a rate or a value size. The advice then states its effect."""
     via_nearest: Deployment | None = None
     """Under the route "any", the advice for clients that prefer the nearest replica."""
+    via_nearest_ms: float = math.inf
+    """Their mean latency with ``advised``."""
     unmeasured: list[str] = []
     """Sites that were not candidates because round-trip times are missing."""
     restricted: list[str] = []
@@ -243,8 +260,38 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shown(self) -> list[Deployment]:
-        """The ranked deployments and then the current one."""
-        return [*self.rows, *([self.today] if self.today else [])]
+        """The ranked deployments, and then those ``beside`` them."""
+        return [*self.rows, *self.beside]
+
+    @property
+    def beside(self) -> list[Deployment]:
+        """Today's deployment, the user's cluster with a better leader, and the best placement, if there are any."""
+        others = (self.today, self.better_leader if self.yours else None, self.best_placement)
+        return [each for each in others if each is not None]
+
+    @property
+    def yours(self) -> Deployment | None:
+        """The cluster that the user runs."""
+        return self.advised if self.has_given_sites else self.today
+
+    @property
+    def with_given_leader(self) -> Deployment | None:
+        """The deployment whose leader the user has named."""
+        return (self.yours or self.advised) if self.has_given_leader else None
+
+    def replacing(self, old: Deployment, new: Deployment) -> Plan:
+        """Return the plan with ``new`` in place of the user's own cluster, ``old``."""
+        if not self.has_given_sites:
+            return msgspec.structs.replace(self, today=new)
+
+        def swapped(deployments: list[Deployment]) -> list[Deployment]:
+            return [new if each == old else each for each in deployments]
+
+        found = self.found
+        found = msgspec.structs.replace(
+            found, best=swapped(found.best), front=swapped(found.front), by_size=swapped(found.by_size)
+        )
+        return msgspec.structs.replace(self, found=found, rows=swapped(self.rows), led=new)
 
     @property
     def settings(self) -> list[SystemSettings]:
@@ -304,7 +351,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
         timeouts = self._timeouts_of(deployment)
         found = system_settings(timeouts, rtt_ms, layout, etcd.election_timeout_ms, self.max_outage_s)
         vault = vault_settings(timeouts, rtt_ms, layout, self.max_outage_s)
-        return [*found, vault] if self.system == "vault" else found
+        systems = [*found, vault] if self.system == "vault" else found
+        return [with_client(each, self.route, self.client_timeout_ms) for each in systems]
 
     def conditions_of(self, deployment: Deployment) -> Conditions:
         """A deployment whose only protocol stands for a system has that system's settings."""
@@ -318,7 +366,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     def scenario_keys(self, deployment: Deployment) -> dict[str, Any]:
         """The user's settings beyond the demand. The scenario files and every run under the user's load have them."""
         keys = self.conditions_of(deployment).changes(self.topology, deployment)
-        keys["client_timeout_ms"] = self.client_timeout_ms
+        keys.setdefault("client_timeout_ms", self.client_timeout_ms)
         return keys | {"workload": {"size": self.value_bytes, "rate": self.rate}}
 
     def with_only(self, deployment: Deployment) -> Plan:
@@ -328,6 +376,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
             self,
             rows=[deployment],
             today=None,
+            better_leader=None,
+            best_placement=None,
             validation=None,
             via_nearest=None,
             led=deployment if has_settings else None,

@@ -114,10 +114,10 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     that failure, or infinity if no majority remains. A surviving leader stays leader, and a failed one is replaced by
     the best remaining replica.
 
-    ``witnesses`` and ``learners`` are among the ``replicas``. ``preferred_leaders`` starts with the leader, and each
-    further entry is the best leader once the earlier ones have failed, for as long as a majority remains. ``read_ms``
-    and ``write_ms`` are means, or None without such operations. ``over_limit_ms`` is the most by which a
-    ``LatencyLimit`` is exceeded.
+    ``witnesses`` and ``learners`` are among the ``replicas``. ``preferred_leaders`` starts with the leader or, in a
+    cluster that already runs, with its best one. Each further entry is the best leader once the earlier ones have
+    failed, for as long as a majority remains. ``read_ms`` and ``write_ms`` are means, or None without such operations.
+    ``over_limit_ms`` is the most by which a ``LatencyLimit`` is exceeded.
     """
 
     protocols: tuple[str, ...]
@@ -251,8 +251,10 @@ class Placement:
         objective: Objective = "mean",
         survive: Loss | None = None,
         limits: Sequence[LatencyLimit] = (),
+        own_zones: Sequence[str] = (),
     ) -> None:
-        """Raises ``ConfigError`` if a client site is not in the topology."""
+        """Replicas get the names of ``own_zones`` first. Raises ``ConfigError`` for an unknown client site."""
+        self.own_zones = own_zones
         self.topology = topology
         self.demand = demand
         self.objective = objective
@@ -292,7 +294,7 @@ class Placement:
         by_site = _mean_over_operations(by_operation)[:, column, 0]
         after, lost = self._after_loss(has_leader, sets, distances)
         sites = list(self.demand.users)
-        names = zones(replicas)
+        names = zones(replicas, self.own_zones)
         by_kind = {
             path.kind: float(self._mean(_statistic(by_operation, path.kind, None))[column, 0]) for path in by_operation
         }
@@ -336,12 +338,9 @@ class Placement:
             order.append(next(n for n in np.lexsort(np.round(scores, 6)[..., 0]).tolist() if n not in order))
         return order
 
-    def with_best_leader(self, protocols: Sequence[str], replicas: Sequence[str]) -> Deployment:
-        """Evaluate ``replicas`` with the best leader, or without one if all ``protocols`` are leaderless."""
-        leader_based = [name for name in protocols if name in LEADER_BASED]
-        leaders = range(len(replicas)) if leader_based else [None]
-        choices = [self.evaluate(leader_based or protocols, replicas, leader) for leader in leaders]
-        return min(choices, key=self._rank)
+    def is_better(self, one: Deployment, other: Deployment) -> bool:
+        """Whether ``one`` comes closer to the limits than ``other``, or else has the lower score."""
+        return (one.over_limit_ms, self._rank(one)[0]) < (other.over_limit_ms, self._rank(other)[0])
 
     def _rank(self, each: Deployment) -> tuple[float, ...]:
         """The sort key of one deployment, as in ``_scores``."""
@@ -904,10 +903,13 @@ def zoned_regions(topology: Topology) -> set[str]:
     return {named_region(site) for site in topology.sites if named_region(site) != site}
 
 
-def zones(regions: Sequence[str]) -> tuple[str, ...]:
-    """Name each replica after its region, or after a zone if the region has several replicas."""
-    letters = {region: iter(ascii_lowercase) for region in regions}
-    return tuple(zone_name(each, next(letters[each])) if regions.count(each) > 1 else each for each in regions)
+def zones(regions: Sequence[str], own: Sequence[str] = ()) -> tuple[str, ...]:
+    """Name each replica after one of the user's ``own`` zones, or else its region, or a zone if it has several."""
+    names = {}
+    for region in regions:
+        others = [zone_name(region, letter) for letter in ascii_lowercase] if regions.count(region) > 1 else [region]
+        names[region] = iter(dict.fromkeys([*(zone for zone in own if split_zone(zone)[0] == region), *others]))
+    return tuple(next(names[region]) for region in regions)
 
 
 def _mean_over_operations(by_operation: Sequence[_Path]) -> Numbers:

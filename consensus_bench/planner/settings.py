@@ -45,8 +45,8 @@ class Planning(Config, frozen=True, kw_only=True):
     topology: Annotated[str, shared.TOPOLOGY] = shared.DEFAULT_TOPOLOGY
     table: Annotated[dict[str, str], shared.TABLE] = msgspec.field(default_factory=dict)
     sites: Annotated[tuple[str, ...] | None, Setting(
-        "Plan exactly this placement instead of searching; Dublin:2 means two replicas there.", "SITE[:COUNT],...",
-        "Cluster", common=True, parse=names, default_text="the best")] = None
+        "Plan the cluster that you run, and compare it with the best; Dublin:2 means two replicas there.",
+        "SITE[:COUNT],...", "Cluster", common=True, parse=names, default_text="the best")] = None
     candidates: Annotated[tuple[str, ...] | None, Setting(
         "Place full voters only at these sites.", "SITE,...", "Cluster", common=True, parse=names,
         default_text="all sites")] = None
@@ -57,7 +57,8 @@ class Planning(Config, frozen=True, kw_only=True):
     min_distance_km: Annotated[float, shared.MIN_DISTANCE] = 0.0
     zone_rtt_ms: Annotated[float | None, shared.ZONE_RTT] = None
     leader: Annotated[str | None, Setting(
-        "Consider only deployments with the leader at SITE.", "SITE", "Cluster")] = None
+        "Name today's leader of --sites or --today. Without them, consider only deployments with the leader at SITE.",
+        "SITE", "Cluster")] = None
     witnesses: Annotated[tuple[str, ...], replace(shared.WITNESSES, help=(
         "Add a tie-breaker at each of these sites, or give that role to those of --sites. It votes, but neither leads "
         "nor serves clients; under --system it is a full voter. For `best`, any site outside --avoid may be "
@@ -78,7 +79,7 @@ class Planning(Config, frozen=True, kw_only=True):
     outage: Annotated[float | None, Setting(
         "Keep replicas close enough, and timeouts short enough, to elect a new leader within this time.", "SECONDS",
         "Cluster")] = None
-    read_percent: Annotated[float, replace(shared.READ_PERCENT, aliases=("reads",))] = 0.0
+    read_percent: Annotated[float, shared.READ_PERCENT] = 0.0
     read_by: Annotated[Literal["log", "index", "lease", "quorum", "local", "best"], Setting(
         "Serve reads through the log, by ReadIndex, under a leader lease, from a quorum, or from the nearest replica's "
         "possibly stale state; best gives each protocol its fastest linearizable reads.", "", "Load",
@@ -88,8 +89,9 @@ class Planning(Config, frozen=True, kw_only=True):
         needs=(_READS,))] = False
     conflict: Annotated[float, replace(shared.CONFLICT, common=False, needs=(_EPAXOS,))] = 2.0
     client_timeout_ms: Annotated[float, Setting(
-        "Retry a request at another replica after this time.", "MS", "Load", name="client_timeout", least=1,
-        most=60_000)] = shared.FAILOVER_TIMEOUT_MS
+        "Retry a request at another replica after this time. For Consul, this is the timeout of an agent's calls.",
+        "MS", "Load", name="client_timeout", least=1, most=60_000,
+        default_text="3000, or 10000 for Consul")] = shared.FAILOVER_TIMEOUT_MS
     today: Annotated[tuple[str, ...] | None, Setting(
         "Compare with an existing deployment at these sites.", "SITE,...", "Cluster", common=True, parse=names)] = None
     size: Annotated[int, shared.SIZE] = 16

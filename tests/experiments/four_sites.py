@@ -52,7 +52,8 @@ def ranked_plan(**changes):
     """Plan three Raft replicas for users at A. Stop before any simulation, and write nothing."""
 
     def stop(plan):
-        raise _Ranked(plan)
+        if not plan.has_given_sites or plan.best_placement or plan.no_search:  # else the search is yet to come
+            raise _Ranked(plan)
 
     keywords = {"topology": TABLE, "users": ["A"], "protocols": ["raft"], "replicas": 3, "jobs": 1, **changes}
     try:

@@ -102,7 +102,8 @@ def test_the_best_placement_for_etcds_client_is_not_that_for_the_nearest_member(
     assert {*rotating.advised.replicas} == {"us-east-1", "us-east-2", "ca-central-1"}
     assert (round(rotating.advised.mean_ms), round(nearest.advised.mean_ms)) == (56, 44)
     assert rotating.via_nearest == nearest.advised
-    assert sum("44 ms" in note for note in ranking_notes(rotating)) == 1
+    assert round(rotating.via_nearest_ms) == 46
+    assert sum("46 ms, or 44 ms with another placement" in note for note in ranking_notes(rotating)) == 1
 
 
 # In four_sites.csv, the round trips from A to B, C and D take 40, 70 and 20 ms.

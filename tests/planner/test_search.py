@@ -294,7 +294,7 @@ def test_a_distant_leader_does_not_win_because_its_crash_is_a_gain():
     candidates = ["us-east-1", "us-east-2", "eu-west-1", "eu-west-2", "eu-central-1"]
     best = placement.search(candidates, (3,), ("raft",)).best[0]
     assert (best.mean_ms, best.after_ms) == pytest.approx((84, 91), abs=1)
-    assert placement.with_best_leader(("raft",), candidates[:3]).leader != "eu-west-1"
+    assert placement.search([], protocols=["raft"], only=candidates[:3]).best[0].leader != "eu-west-1"
 
 
 def test_a_narrowed_search_ranks_only_the_deployments_of_its_protocols() -> None:

@@ -1,7 +1,7 @@
 """The default terminal output of ``plan``: the best deployments, the advice, and one system's settings."""
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -16,6 +16,7 @@ from consensus_bench.planner.report.names import (
     leader_first,
     outage,
     role_name,
+    row_label,
     system_name,
 )
 from consensus_bench.planner.results import Plan
@@ -46,15 +47,27 @@ _NOTICEABLE_MS: Final = 1.0
 
 
 def print_ranking(plan: Plan, console: Console) -> None:
-    """Print the recommendation, the best deployment of each other size, the alternatives and the current one."""
-    print_paragraphs(_setup(plan), console)
-    print_table(_ranking(plan), console)
-    print_paragraphs([_on_ranking(plan)], console)
+    """Print the rows that are new. With given sites, the best placement follows the others, after its search."""
+    numbered = [*enumerate(ranked_rows(plan), 1)]
+    outcome = _search_outcome(plan)
+    if not outcome:
+        _print_rows(plan, _setup(plan), numbered, _on_ranking(plan), console)
+        return
 
-    known = None if plan.survive else plan.today  # with --survive, its leader need not be the fastest
-    numbered = enumerate(ranked_rows(plan), 1)
-    places = [f"{number}. {', '.join(_cities(plan, each))}" for number, each in numbered if each is not known]
-    print_lines(places, console, text_width(console))
+    console.print()
+    if plan.best_placement:
+        _print_rows(plan, [outcome], numbered[-1:], "", console)
+    else:
+        print_paragraphs([outcome], console)
+
+
+def _print_rows(
+    plan: Plan, heading: list[str], rows: list[tuple[int, Deployment]], remark: str, console: Console
+) -> None:
+    print_paragraphs(heading, console)
+    print_table(_ranking(plan, rows), console)
+    print_paragraphs([remark], console)
+    print_lines([f"{number}. {', '.join(_cities(plan, each))}" for number, each in rows], console, text_width(console))
 
 
 def advice_blocks(plan: Plan) -> list[Block]:
@@ -69,11 +82,12 @@ def advice_blocks(plan: Plan) -> list[Block]:
 
 def ranking_with_cities(plan: Plan) -> Table:
     """The terminal's ranking for the page."""
-    ranking = _ranking(plan)
+    ranking = _ranking(plan, enumerate(ranked_rows(plan), 1))
     pairs = zip(ranking.rows, ranked_rows(plan), strict=True)
     rows = [[f"{name}: {', '.join(_cities(plan, each))}", *cells] for (name, *cells), each in pairs]
     lost = "the leader, or else one replica," if plan.survive == "leader" else "the region whose loss hurts most"
-    footnote = f'"After failure" is {OBJECTIVES[plan.objective]} once {lost} has failed. {_on_ranking(plan)}'.rstrip()
+    footnote = f'"After failure" is {OBJECTIVES[plan.objective]} once {lost} has failed.'
+    footnote = " ".join(filter(None, [footnote, _on_ranking(plan), _search_outcome(plan)]))
     return Table(". ".join(_setup(plan)), ranking.columns, rows, grouped=True, footnote=footnote)
 
 
@@ -95,11 +109,10 @@ def places_of(plan: Plan, deployment: Deployment) -> str:
     return joined(_cities(plan, deployment))
 
 
-def _ranking(plan: Plan) -> Table:
-    ranked = ranked_rows(plan)
+def _ranking(plan: Plan, rows: Iterable[tuple[int, Deployment]]) -> Table:
     tail = "p99" if plan.objective == "p99" else "slowest site"
     columns = ["", "replicas", "tolerates", "mean", tail, "after failure"]
-    return Table("", columns, [_row(plan, number, each) for number, each in enumerate(ranked, 1)])
+    return Table("", columns, [_row(plan, number, each) for number, each in rows])
 
 
 def _on_ranking(plan: Plan) -> str:
@@ -111,7 +124,8 @@ def _on_ranking(plan: Plan) -> str:
 def ranking_notes(plan: Plan) -> list[Note]:
     """Return the notes that stand beside the ranking and the advice."""
     best = plan.advised
-    conditions = [*_read_condition(plan), *_route_condition(plan), *_constraint_remarks(plan), _leaderless_remark(plan)]
+    conditions = [*_search_condition(plan), _search_outcome(plan), *_read_condition(plan), *_route_condition(plan)]
+    conditions += [*_constraint_remarks(plan), _leaderless_remark(plan)]
     return [*as_notes(conditions, "condition"), *notes_among([_under_own_load(plan, best)])]
 
 
@@ -126,7 +140,7 @@ def _shared_rows(plan: Plan) -> Iterator[str]:
 
 def ranked_rows(plan: Plan) -> list[Deployment]:
     """The deployments in the numbered rows of the ranking."""
-    return [*_choices(plan), *([plan.today] if plan.today else [])]
+    return [*_choices(plan), *plan.beside]
 
 
 def _choices(plan: Plan) -> list[Deployment]:
@@ -139,6 +153,7 @@ def _choices(plan: Plan) -> list[Deployment]:
 def _setup(plan: Plan) -> list[str]:
     """Say what was ranked. The load and the order are named unless they are writes and the mean."""
     lines = [_subject(plan)]
+    lines += _search_condition(plan)
     lines += _read_condition(plan)
     lines += _route_condition(plan)
     if plan.objective != "mean" or plan.survive:
@@ -151,6 +166,20 @@ def _subject(plan: Plan) -> str:
         return f"The best of {plural(plan.found.ranked, 'deployment')} on {plan.topology.name}, by network latency"
     leader = "" if plan.has_given_leader or not plan.advised.leader else ", with its best leader"
     return f"The network latency of your placement on {plan.topology.name}{leader}"
+
+
+def _search_outcome(plan: Plan) -> str:
+    """Say among which deployments the best placement was chosen for given sites, or why there is none."""
+    if plan.no_search:
+        return f"No other placement was ranked: {plan.no_search}."
+    if plan.best_placement is None:
+        return ""
+    return f"The search for the best placement ranked {plan.searched:,}, limited to {plan.search_limits}."
+
+
+def _search_condition(plan: Plan) -> Iterator[str]:
+    if not plan.has_given_sites:
+        yield f"Limited to {plan.search_limits}"
 
 
 def _read_condition(plan: Plan) -> Iterator[str]:
@@ -173,7 +202,7 @@ def _route_condition(plan: Plan) -> Iterator[str]:
 
 def print_advice(plan: Plan, warnings: Sequence[str], console: Console, scenario: Path | None = None) -> None:
     """Print where to place the replicas, and what EPaxos would gain. ``scenario`` is the file of the best of all."""
-    advice = advice_line(plan, plan.advised, is_in_list=len(_choices(plan)) > 1)
+    advice = advice_line(plan, plan.advised, is_in_list=len(_choices(plan)) > 1 and not plan.has_given_sites)
     paragraphs = [*warnings, " ".join([advice, *_constraint_remarks(plan)]), _latency_by_site(plan)]
     remark = _leaderless_remark(plan)
     if not remark or scenario is None or _leaderless(plan) != plan.found.best[0]:
@@ -209,15 +238,17 @@ def _latency_of_sites(plan: Plan, deployment: Deployment) -> str:
 
 def _constraint_remarks(plan: Plan) -> Iterator[str]:
     first = plan.advised
-    if not {*first.replicas} <= {*plan.topology.sites}:
+    if not {*first.replicas} <= {*plan.topology.sites, *plan.own_zones}:
         yield "The last letters only tell the replicas at one site apart; such zones may not exist."
-    if plan.today is not None and _has_lower_network_latency(plan, plan.today):
-        yield _faster_today(plan, plan.today)
-    elif plan.today is not None and not _is_todays(plan, first):
+    yield from _gain_of_leader(plan)
+    yield from _gain_of_placement(plan)
+    if plan.today is not None and not _is_todays(plan, first):
         yield from _against_today(plan, plan.today, first)
     for flag, count in plan.needed_per_region.items():
-        fact = f"{'Today' if flag == '--today' else 'Among the candidates'}, one region has {count} replicas."
-        yield condition(fact, f"to allow that, add --per-region {count}.")
+        fact = f"{'Among the candidates' if flag == '--candidates' else 'Today'}, one region has {count} replicas."
+        yield condition(
+            fact, f"to allow that{' in the search' if flag == '--sites' else ''}, add --per-region {count}."
+        )
     if missing := [str(size) for size in plan.sizes if size not in _by_size(plan)]:
         yield f"No deployment of {joined(missing, 'or')} replicas meets the constraints."
     yield from _met_only_without_leader(plan)
@@ -225,12 +256,41 @@ def _constraint_remarks(plan: Plan) -> Iterator[str]:
     yield from _restricted_nearby(plan)
 
 
-def _faster_today(plan: Plan, today: Deployment) -> str:
-    """``--today`` names no leader, so with the same replicas it differs only by having the best one."""
-    if today.leader and _is_todays(plan, plan.advised):
-        return f"With the leader in {city(plan.topology, today.leader)}, their mean is {_ms(today.mean_ms)}."
-    outside = "" if plan.has_given_sites else ", but is outside the constraints of this search"
-    return f"Today's deployment has a lower network latency{outside}."
+def _gain_of_leader(plan: Plan) -> Iterator[str]:
+    own = plan.with_given_leader
+    best = plan.better_leader
+    if own and best and best.leader:
+        subject = "today's leader" if own is plan.today else "the leader"
+        yield f"Moving {subject} to {city(plan.topology, best.leader)} {_gain(plan, best, own)}."
+    elif own and own is plan.yours:
+        yield "Yours is the best leader for those replicas."
+
+
+def _gain_of_placement(plan: Plan) -> Iterator[str]:
+    best = plan.best_placement
+    if best is None:
+        return
+    own = plan.better_leader or plan.advised
+    if best.over_limit_ms < own.over_limit_ms or (1 + SMALL_LOSS) * _score_ms(plan, best) < _score_ms(plan, own):
+        yield f"The best placement {_gain(plan, best, plan.advised)}."
+    elif is_clearly_lower(best.after_ms, own.after_ms):
+        yield f"Moving replicas pays only after a failure: {_ms(best.after_ms)} instead of {_ms(own.after_ms)}."
+    else:
+        yield "No placement in the search is clearly faster."
+
+
+def _gain(plan: Plan, new: Deployment, old: Deployment) -> str:
+    """Compare two deployments by what ranks them."""
+    if new.over_limit_ms < old.over_limit_ms:
+        return "comes closer to the limits" if new.over_limit_ms else "meets the limits"
+    when = " around a failure" if plan.survive else ""
+    old_ms, new_ms = (_score_ms(plan, each) for each in (old, new))
+    change = f"by {old_ms - new_ms:.1g} ms" if _ms(old_ms) == _ms(new_ms) else f"from {_ms(old_ms)} to {_ms(new_ms)}"
+    return f"lowers {OBJECTIVES[plan.objective]}{when} {change}"
+
+
+def _score_ms(plan: Plan, each: Deployment) -> float:
+    return max(plan.objective_ms(each), each.after_ms if plan.survive else 0)
 
 
 def _restricted_nearby(plan: Plan) -> Iterator[str]:
@@ -247,8 +307,12 @@ def _restricted_nearby(plan: Plan) -> Iterator[str]:
 
 def _gain_of_nearest(plan: Plan) -> Iterator[str]:
     mean_ms = plan.advised.mean_ms
-    if plan.via_nearest and plan.via_nearest.mean_ms < min(_MUCH_FASTER * mean_ms, mean_ms - _NOTICEABLE_MS):
-        fact = f"Clients that prefer the nearest replica would get {_ms(plan.via_nearest.mean_ms)}."
+    best = plan.via_nearest
+    if best and best.mean_ms < min(_MUCH_FASTER * mean_ms, mean_ms - _NOTICEABLE_MS):
+        change = "leader" if {*best.replicas} == {*plan.advised.replicas} else "placement"
+        is_faster = _ms(best.mean_ms) != _ms(plan.via_nearest_ms) and best.mean_ms < plan.via_nearest_ms
+        otherwise = f", or {_ms(best.mean_ms)} with another {change}" if is_faster else ""
+        fact = f"Clients that prefer the nearest replica would get {_ms(plan.via_nearest_ms)}{otherwise}."
         yield condition(fact, "to plan for them, add --route nearest.")
 
 
@@ -268,9 +332,12 @@ def _met_only_without_leader(plan: Plan) -> Iterator[str]:
 
 
 def _against_today(plan: Plan, today: Deployment, first: Deployment) -> Iterator[str]:
-    """Give the reason to move, if only a failure shows it."""
+    """Say if today's deployment is faster, or if only a failure shows the reason to move."""
     is_as_fast = plan.objective_ms(today) <= (1 + SMALL_LOSS) * plan.objective_ms(first)
-    if is_as_fast and is_clearly_lower(first.after_ms, today.after_ms):
+    if _has_lower_network_latency(plan, today):
+        outside = "" if plan.has_given_sites else ", but is outside the constraints of this search"
+        yield f"Today's deployment has a lower network latency{outside}."
+    elif is_as_fast and is_clearly_lower(first.after_ms, today.after_ms):
         yield f"Moving pays only after a failure: {_ms(first.after_ms)} instead of {_ms(today.after_ms)}."
 
 
@@ -299,7 +366,8 @@ def _leaderless_remark(plan: Plan) -> str:
     if plan.read_by:
         load += f" and {_reads(plan, other)}"
     if plan.system:  # the ranking has no row for it
-        latency = f"Network latency of {family(other)}: {_ms(other.mean_ms)}"
+        where = "" if {*other.replicas} == {*plan.advised.replicas} else " at other sites"
+        latency = f"Network latency of {family(other)}{where}: {_ms(other.mean_ms)}"
         return f"{latency} with {load}, but {system_name(plan)} runs Raft."
 
     waits = ", but conflicting writes also wait for each other" if plan.conflict and plan.reads < 1 else ""
@@ -330,7 +398,9 @@ def _cities(plan: Plan, each: Deployment) -> list[str]:
 
 def _row(plan: Plan, number: int, each: Deployment) -> list[str]:
     """The sites are listed below the table, so that a row fits 80 columns."""
-    name = "today" if each is plan.today else system_name(plan) or display_name(each.main_protocol)
+    name = row_label(plan, each) or system_name(plan) or display_name(each.main_protocol)
+    if plan.has_given_sites and plan.system and each is plan.advised:
+        name = "yours"
     tolerated = plural(len(each.voters) - majority(len(each.voters)), "failure")
     tail_ms = each.p99_ms if plan.objective == "p99" else each.worst_ms
     latencies = [_ms(ms) for ms in (each.mean_ms, tail_ms, each.after_ms)]
@@ -417,6 +487,9 @@ def print_settings(system: SystemSettings, console: Console, details: bool, rema
     width = text_width(console)
     print_lines([f"{system.system}, in the {system.where}:"], console, width)
     print_code(system.lines, console)
+    if system.client:
+        print_lines([f"And in the {system.client.where}:"], console, width)
+        print_code(system.client.lines, console)
     downtime = downtime_sentence(system) if system.downtime or details else ""
     print_lines([downtime, *system.warnings, *remarks, *(system.notes if details else ())], console, width)
     if not details and any(feature.supported and feature.lines for feature in system.features):

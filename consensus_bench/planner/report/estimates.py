@@ -11,9 +11,11 @@ from consensus_bench.report.estimates import exact, of_trials
 from consensus_bench.report.model import ALL_SITES, Estimate, Measure, Row, Topic
 
 _Data: TypeAlias = Mapping[str, Any]
-_UNBOUNDED_IF_NULL: Final = ("mean_ms", "after_ms", "median_ms", "p90_ms", "worst_ms", "region_dies_ms")
-_QUANTILES: Final = {"median_ms": 0.5, "other_sites_ms": 0.5, "crashed_site_ms": 0.5, "p90_ms": 0.9}
-_LATENCIES: Final = ("mean_ms", "worst_ms", "p99_ms", "read_ms", "write_ms", "after_ms", "default_client_mean_ms")
+BESIDE: Final = ("today", "with_best_leader", "best_placement")
+"""The keys of single deployments that stand beside the ranking."""
+_UNBOUNDED_IF_NULL: Final = ("mean_ms", "after_ms", "median_ms", "worst_ms", "region_dies_ms")
+_MEDIANS: Final = ("median_ms", "other_sites_ms", "crashed_site_ms")
+_LATENCIES: Final = ("mean_ms", "worst_ms", "p99_ms", "read_ms", "write_ms", "after_ms")
 _TRAFFIC: Final = ("gb_per_million_writes", "cross_zone_gb_per_million_writes", "usd_per_million_writes")
 _ROLES: Final = (*_LATENCIES, "gb_per_million_operations", "usd_per_million_operations")
 
@@ -38,21 +40,22 @@ class _Subject(NamedTuple):
 
 
 def _estimate(key: str, value: float | None, trials_ms: Sequence[float | None]) -> Estimate:
-    """A quantile of trials has their range. Any other number is computed, or comes from a single run."""
+    """A median of trials has their range. Any other number is computed, or comes from a single run."""
     value = math.inf if value is None else value
-    if key not in _QUANTILES or not trials_ms:
+    if key not in _MEDIANS or not trials_ms:
         return exact(value)
-    found = of_trials({trial: math.inf if ms is None else ms for trial, ms in enumerate(trials_ms)}, _QUANTILES[key])
+    found = of_trials({trial: math.inf if ms is None else ms for trial, ms in enumerate(trials_ms)}, 0.5)
     return replace(found, value=value, low=min(found.low, value), high=max(found.high, value))
 
 
 def plan_topic(data: _Data) -> Topic:
     """Return the rows of each listed deployment, beginning with the advised one."""
-    listed = [data["advised"], *data["plans"], *data.get("by_size", ()), *filter(None, [data.get("today")])]
+    beside = [data[key] for key in BESIDE if data[key]]
+    listed = [data["advised"], *data["plans"], *data["by_size"], *beside]
     advised = _subject(data["advised"])
     rows = [row for each in listed for row in _deployment(each)]
     rows += _of_advice(data, advised)
-    for each in data.get("traffic", ()):
+    for each in data["traffic"]:
         same = [plan for plan in listed if (plan["protocol"], plan["replicas"]) == (each["protocol"], each["replicas"])]
         rows.append(_subject([*same, each][0]).row("traffic", _only(each, _TRAFFIC)))
     return Topic(metric="plan", rows=tuple(rows), deciding=())
@@ -65,44 +68,42 @@ def _subject(plan: _Data) -> _Subject:
 def _deployment(plan: _Data) -> Iterator[Row]:
     subject = _subject(plan)
     yield subject.row("network", _only(plan, _LATENCIES))
-    yield from (subject.row("network", {"mean_ms": ms}, site) for site, ms in plan.get("per_site_ms", {}).items())
-    if not (simulated := plan.get("simulated")):
+    yield from (subject.row("network", {"mean_ms": ms}, site) for site, ms in plan["per_site_ms"].items())
+    if not (simulated := plan["simulated"]):
         return
 
-    tails = {f"{kind}_p99_ms": ms for kind, ms in simulated.get("p99_ms", {}).items()}
+    tails = {f"{kind}_p99_ms": ms for kind, ms in simulated["p99_ms"].items()}
     yield subject.row("simulated", _only(simulated, ("mean_ms", "read_ms", "write_ms", "region_dies_ms")) | tails)
     for users in ("other_sites", "crashed_site"):
         for lost, ms in simulated.get(f"{users}_ms", {}).items():
-            trials_ms = simulated.get(f"{users}_trials_ms", {}).get(lost, ())
+            trials_ms = simulated[f"{users}_trials_ms"].get(lost, ())
             yield subject.row(f"loss of {lost}", {f"{users}_ms": math.inf if ms is None else ms}, trials_ms=trials_ms)
 
 
 def _of_advice(data: _Data, advised: _Subject) -> Iterator[Row]:
-    for kind, by_site in data.get("per_kind_ms", {}).items():
+    for kind, by_site in data["per_kind_ms"].items():
         yield from (_subject(data["plans"][0]).row("network", {f"{kind}_ms": ms}, site) for site, ms in by_site.items())
-    for each in data.get("settings", ()):
-        condition = f"{each['system']}: leader crash"
-        downtime = each.get("downtime") or {}
+    for each in data["settings"]:
         yield advised.row(each["system"], _only(each, ("heartbeat_ms", "election_timeout_ms")))
-        yield advised.row(condition, _only(downtime, ("median_ms", "p90_ms")), trials_ms=downtime.get("trials_ms", ()))
-        yield from _failure(advised, condition, downtime.get("users") or {})
+        if each["downtime"]:
+            yield from _failure(advised, f"{each['system']}: leader crash", each["downtime"]["users"])
 
-    system = data.get("system") or {}
+    system = data["system"] or {}
     for key, timeouts in (("failures", ""), ("failures_at_default", ", default timeout")):
         for each in system.get(key, ()):
             yield from _failure(advised, f"{system['name']}: loss of {each['region'] or 'leader'}{timeouts}", each)
-    for each in data.get("role_effects", ()):
+    for each in data["role_effects"]:
         if each["change"] != "none":
             yield advised.row(f"{each['role']} in {each['region']}: {each['change']}", _only(each, _ROLES))
-    yield advised.row("traffic per month", _only(data.get("monthly_traffic") or {}, ("gb", "cross_zone_gb", "usd")))
+    yield advised.row("traffic per month", _only(data["monthly_traffic"] or {}, ("gb", "cross_zone_gb", "usd")))
 
 
 def _failure(subject: _Subject, condition: str, failure: _Data) -> Iterator[Row]:
     for users in ("lost_users", "other_users"):
-        downtime = failure.get(users) or {}
-        values = _only(downtime, ("median_ms", "worst_ms", "share"))
-        yield subject.row(f"{condition}, {users}", values, trials_ms=downtime.get("trials_ms", ()))
-    for each in failure.get("next_leaders", ()):
+        if downtime := failure[users]:
+            values = _only(downtime, ("median_ms", "worst_ms", "share"))
+            yield subject.row(f"{condition}, {users}", values, trials_ms=downtime["trials_ms"])
+    for each in failure["next_leaders"]:
         yield subject.row(f"{condition}, next leader", _only(each, ("wins", "write_ms")), each["site"])
 
 

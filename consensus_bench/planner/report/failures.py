@@ -9,7 +9,7 @@ from consensus_bench.contract.text import joined
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.planner.failures import Failure, NextLeader, UserDowntime
 from consensus_bench.planner.report.names import cities, city, outage, span
-from consensus_bench.planner.results import Plan
+from consensus_bench.planner.results import NOTICEABLE_WAIT_MS, Plan
 from consensus_bench.planner.systems.settings import CONSUL_ELECTION_MS, SYSTEMS, SystemSettings
 from consensus_bench.report.document.blocks import (
     Part,
@@ -100,7 +100,12 @@ def _remarks(plan: Plan, system: SystemSettings | None) -> Iterator[str]:
         yield f"No user waits if {joined(harmless, 'or')} fails."
     if any(rows == 1 and each.lost_users and each.other_users for each, rows in counts.items()):
         yield "Users who are not listed for a failure do not wait."
-    yield condition(f"Users wait {seconds(plan.client_timeout_ms)} at each silent server.", "see --client-timeout.")
+    if system and (client := system.client):
+        hung = f"These figures are for a hung server, which keeps its turn for {seconds(client.drop_after_ms)}."
+        yield condition(f"{hung} {client.dead_host}")
+        yield condition(client.without)
+    else:
+        yield condition(f"Users wait {seconds(plan.client_timeout_ms)} at each silent server.", "see --client-timeout.")
     if system and plan.system and system.election_timeout_ms > SYSTEMS[plan.system].default_election_ms:
         yield condition(_against_default(plan))
     if plan.system == "vault":
@@ -125,7 +130,7 @@ def _latencies(plan: Plan) -> Iterator[str]:
     leaders = [each for each in failure.next_leaders if not each.is_tie_breaker]
     if before_ms is None or math.isinf(before_ms):
         return
-    usual = f"With disk and CPU, writes take {rounded(before_ms)} ms"
+    usual = f"In the simulation, writes take {rounded(before_ms)} ms"
     cause = f"{city(plan.topology, failure.region)} fails" if failure.region else "the leader crashes"
     after = _latency_span(leaders)
     if any(each.write_ms == math.inf for each in leaders):
@@ -134,6 +139,8 @@ def _latencies(plan: Plan) -> Iterator[str]:
         yield f"{usual}, and {after} ms after {cause}."
         if find_profile(plan.profile).fsync_percentiles_ms:
             yield condition("These means include the disk's stalls, which vary from run to run.")
+    if (unlimited_ms := healthy.unlimited_write_ms) and before_ms - unlimited_ms > NOTICEABLE_WAIT_MS:
+        yield f"They would take {rounded(unlimited_ms)} ms without hashicorp/raft's limit on calls in flight."
 
 
 def _latency_span(leaders: Iterable[NextLeader]) -> str:

@@ -12,8 +12,8 @@ from consensus_bench.contract import ConfigError
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.inputs.notices import with_facts
 from consensus_bench.measure.limits import LimitVerdict
-from consensus_bench.migrations.manifests import migrate_plan
-from consensus_bench.planner.report.estimates import plan_topic
+from consensus_bench.migrations.plans import migrate_plan
+from consensus_bench.planner.report.estimates import BESIDE, plan_topic
 from consensus_bench.report.common.drawing.style import figure_inches, new_figure
 from consensus_bench.report.common.drawing.whole_figures import WholeFigure
 from consensus_bench.report.common.pages.folder import Folder
@@ -39,9 +39,9 @@ class _Row(msgspec.Struct):
     leader: str | None
     mean_ms: float
     worst_ms: float
-    per_site_ms: dict[str, float] = {}
-    witnesses: list[str] = []
-    learners: list[str] = []
+    per_site_ms: dict[str, float]
+    witnesses: list[str]
+    learners: list[str]
     limits: list[LimitVerdict] = []
     """Only the advised row has them."""
 
@@ -57,10 +57,10 @@ class _PlanFile(msgspec.Struct):
 
     plans: list[dict[str, Any]]
     advised: _Row
-    limits: list[LimitVerdict] = []
+    limits: list[LimitVerdict]
+    notes: list[_SavedNote]
     warnings: list[str] = []
     warning_facts: dict[str, str] = {}
-    notes: list[_SavedNote] = []
 
 
 class PlanFolder(Folder):
@@ -70,7 +70,8 @@ class PlanFolder(Folder):
         try:
             super().__init__(folder, migrate_plan(json.loads((folder / "plan.json").read_bytes())))
             self._saved = msgspec.convert(self.manifest, _PlanFile)
-            self._rows = msgspec.convert(self._saved.plans, list[_Row])
+            beside = [self.manifest[key] for key in BESIDE if self.manifest[key]]
+            self._rows = msgspec.convert([*self._saved.plans, *beside], list[_Row])
             self._advised = self._saved.advised
         except (
             OSError,
@@ -125,7 +126,7 @@ class PlanFolder(Folder):
 
         scenario = load_scenario(self.folder / "plan.toml")
         best = self._advised
-        witnesses = [] if self.manifest.get("system") else best.witnesses  # a tie-breaker is an ordinary replica
+        witnesses = [] if self.manifest["system"] else best.witnesses  # a tie-breaker is an ordinary replica
         topology = topology_of(scenario).select(best.replicas, [*best.per_site_ms])
         width, _ = figure_inches()
         figure = new_figure(figsize=(width, 0.415 * width))
@@ -137,7 +138,8 @@ class PlanFolder(Folder):
 
     def findings(self) -> list[Block]:
         advised = self._advised
-        others = [each for each in self._rows if each != replace(advised, limits=[])]
+        listed = [replace(advised, limits=[]), *self._rows]
+        distinct = [each for number, each in enumerate(listed) if each not in listed[:number]]
         rows = [
             [
                 each.protocol,
@@ -146,11 +148,11 @@ class PlanFolder(Folder):
                 number(each.mean_ms),
                 number(each.worst_ms),
             ]
-            for each in (advised, *others)
+            for each in distinct
         ]
         table = Table(
-            "The advised deployment, then the others as --objective and --survive rank them. "
-            "Latency from network delays, without a failure.",
+            "The advised deployment, then the others as --objective and --survive rank them, then any beside the "
+            "ranking. Latency from network delays, without a failure.",
             ["protocol", "replicas", "leader", "mean ms", "worst ms"],
             rows,
             3,

@@ -57,7 +57,7 @@ def write_planner(plan: Plan, demand: Demand, path: Path, origin: Origin, comman
     from markupsafe import Markup
 
     topology = plan.topology
-    listed = [*plan.deployable_first, *([plan.today] if plan.today else [])]
+    listed = [*plan.deployable_first, *plan.beside]
     vendor = files("consensus_bench.report") / "vendor"
     libraries = "\n".join((vendor / f"{name}.min.js").read_text(encoding="utf-8") for name in LIBRARIES)
     page = load_template("plan.html.j2", "consensus_bench.planner.report").render(

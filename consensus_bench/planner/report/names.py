@@ -59,7 +59,13 @@ def cities(
 def deployment_name(plan: Plan, each: Deployment) -> str:
     """Name a row of a table, as in "Raft: Ohio, Oregon, Montreal"."""
     places = cities(plan.topology, leader_first(each), each, plan.system)
-    return f"{'today' if each is plan.today else system_name(plan) or family(each)}: {', '.join(places)}"
+    return f"{row_label(plan, each) or system_name(plan) or family(each)}: {', '.join(places)}"
+
+
+def row_label(plan: Plan, each: Deployment) -> str:
+    """Name a deployment that stands ``beside`` the ranked ones, or return nothing."""
+    labels = {"today": plan.today, "best leader": plan.better_leader, "best placement": plan.best_placement}
+    return next((label for label, deployment in labels.items() if deployment is each), "")
 
 
 def system_name(plan: Plan) -> str:

@@ -10,9 +10,10 @@ from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.planner.report.answer import print_settings
 from consensus_bench.planner.report.etcd_timeout import DISK_KEY, disk_section
 from consensus_bench.planner.report.failures import failures_section, tie_breaker_section
-from consensus_bench.planner.report.names import cities, missing_prices, span
+from consensus_bench.planner.report.names import cities, city, missing_prices, span
 from consensus_bench.planner.results import Plan
 from consensus_bench.planner.settings import Planning
+from consensus_bench.planner.systems.clients import LEAST_KEEPALIVE_S
 from consensus_bench.planner.systems.settings import CONSUL_ELECTION_MS, ETCD_DEFAULT_MS, SystemSettings
 from consensus_bench.planner.timeouts import farthest_pair, outage_with_s
 from consensus_bench.report.document.blocks import (
@@ -134,7 +135,9 @@ def _missed_outage(plan: Plan, system: SystemSettings) -> Iterator[str]:
 
     others_ms = crash.other_users.median_ms if crash and crash.other_users else 0
     is_elected_in_time = max(detection_ms, others_ms) < limit_ms
-    if is_elected_in_time and crash and crash.lost_users and plan.client_timeout_ms >= limit_ms:
+    if crash and system.client and system.system == "etcd" and (is_elected_in_time or not system.has_shorter_timeouts):
+        yield Note(f"{fact} It includes the keepalive, and gRPC pings at most every {LEAST_KEEPALIVE_S} s.")
+    elif is_elected_in_time and crash and crash.lost_users and plan.client_timeout_ms >= limit_ms:
         yield Note(fact, "Clients retry only after --client-timeout, so lower that.")
     elif not system.has_shorter_timeouts:
         yield Note(fact)
@@ -155,7 +158,8 @@ def _lacking(plan: Plan, system: SystemSettings) -> Iterator[str]:
             yield Note(f"{each.topic.capitalize()}: {each.text}", kind="caveat")
     has_several_regions = len(cities(plan.topology, plan.rows[0].voters)) > 1  # within one, any leader will do
     if system.protocol and has_several_regions and not has_section:
-        yield "After each election, move the leader back; --details has the command."
+        best = city(plan.topology, plan.advised.preferred_leaders[0])
+        yield f"After each election, move the leader to {best}; --details has the command."
 
 
 def _has_simulated_tie_breaker(plan: Plan) -> bool:

@@ -178,15 +178,21 @@ def plan_as_data(plan: Plan) -> dict[str, Any]:
         fields["after_ms"] = each.after_ms if math.isfinite(each.after_ms) else None
         return [{"protocol": name, **fields, "simulated": _simulated_as_data(plan, each)} for name in each.protocols]
 
-    advised = plans(plan.advised)[plan.advised.protocols.index(plan.advised.main_protocol)]
+    def main(each: Deployment) -> dict[str, Any]:
+        return plans(each)[each.protocols.index(each.main_protocol)]
+
+    own = plan.with_given_leader or plan.yours
     return {
         "route": plan.route,
-        "advised": advised | {"limits": msgspec.to_builtins(plan.deciding_limits)},
+        "advised": main(plan.advised) | {"limits": msgspec.to_builtins(plan.deciding_limits)},
         "plans": [row for each in found.best + named.best for row in plans(each)],
         "front": [row for each in found.front + named.front for row in plans(each)],
         "by_size": [row for each in found.by_size + named.by_size for row in plans(each)],
         "today": None if today is None else plans(today)[0],
-        "considered": found.considered,
+        "with_best_leader": own and main(plan.better_leader or own),
+        "best_placement": plan.best_placement and main(plan.best_placement),
+        "search": {"limits": plan.search_limits or None, "refusal": plan.no_search or None},
+        "considered": found.considered + plan.searched,
         "timeouts": None
         if plan.led is None or plan.timeouts is None
         else _timeouts_as_data(plan, plan.led, plan.timeouts),

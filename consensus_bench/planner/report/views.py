@@ -70,12 +70,19 @@ def notebook_blocks(plan: Plan) -> list[Block]:
         *(note for note in notes if note.kind == "warning"),
         Text(advice, "lead"),
         *paragraphs(system.lines if system else (), "command"),
+        *_client_blocks(system),
         *(replace(table, caption=ranking.title) for table in tables_in([ranking])),
         Figure("map"),
         *(note for note in notes if note.kind != "warning"),
         *(Fold(part.title, tables_in([part])) for part in parts),
         method(text for text in texts_in([ranking, *parts]) if text not in notes),
     ]
+
+
+def _client_blocks(system: SystemSettings | None) -> list[Block]:
+    if system is None or system.client is None:
+        return []
+    return [Text(f"And in the {system.client.where}:", "lead"), *paragraphs(system.client.lines, "command")]
 
 
 def _pruned(parts: list[Part]) -> list[Part]:

@@ -143,6 +143,8 @@ def scenario_of(
     elif has_leader and demand.read_by in ("index", "lease"):
         options |= {"reads": demand.read_by, **({"follower_reads": True} if demand.follower_reads else {})}
     roles = {role: list(getattr(deployment, role)) for role in ("witnesses", "learners", "preferred_leaders")}
+    if deployment.leader not in deployment.preferred_leaders[:1]:  # they would depose today's leader
+        del roles["preferred_leaders"]
     client_sites = [
         share_entry(topology, _client_site(site, deployment), None if share == 1 else share, digits=6)
         for site, share in demand.users.items()

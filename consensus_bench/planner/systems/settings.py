@@ -6,12 +6,14 @@ and their sources.
 """
 
 import math
+from collections.abc import Callable
 from typing import Final, NamedTuple
 
 import msgspec
 
 from consensus_bench.planner.failures import Failure
 from consensus_bench.planner.search import Deployment, ReadMode
+from consensus_bench.planner.systems.clients import ClientSettings, consul_agent, etcd_client
 from consensus_bench.planner.systems.roles import (
     Feature,
     Layout,
@@ -65,6 +67,8 @@ class _System(NamedTuple):
     """That of its own client."""
     has_endpoints: bool = False
     """Whether its client uses only the members that it is given."""
+    client: Callable[[float], ClientSettings] | None = None
+    """Returns the settings of its own client, given ``--client-timeout``."""
 
     def contacts_tie_breakers(self, route: Route) -> bool:
         """Whether clients use a tie-breaker. A rotation should not, because that replica is usually far away."""
@@ -83,7 +87,14 @@ class _System(NamedTuple):
 
 SYSTEMS: Final = {
     "etcd": _System(
-        "etcd", "raft-etcd", "index", ETCD_DEFAULT_MS, learners_forward_writes=False, route="any", has_endpoints=True
+        "etcd",
+        "raft-etcd",
+        "index",
+        ETCD_DEFAULT_MS,
+        learners_forward_writes=False,
+        route="any",
+        has_endpoints=True,
+        client=etcd_client,
     ),
     "consul": _System(
         "Consul",
@@ -92,6 +103,7 @@ SYSTEMS: Final = {
         _DEFAULT_MULTIPLIER * CONSUL_ELECTION_MS,
         other_read_by=("index",),
         route="any",
+        client=consul_agent,
     ),
     "vault": _System("Vault", "raft-hashicorp", "lease", _DEFAULT_MULTIPLIER * CONSUL_ELECTION_MS),
     "cockroachdb": _System("CockroachDB", "raft", "lease"),
@@ -110,6 +122,7 @@ class SystemSettings(msgspec.Struct, frozen=True):
     ``heartbeat_ms`` and ``election_timeout_ms`` are the heartbeat interval and minimum election timeout that they set.
     ``notes`` say to which versions they apply. ``features`` cover the roles, preferred leaders and reads.
     ``protocol`` is the preset that models the system, if there is one, and ``downtime`` is simulated with it.
+    ``client`` is set if the clients use the servers in turn, as the system's own do.
     """
 
     system: str
@@ -122,6 +135,7 @@ class SystemSettings(msgspec.Struct, frozen=True):
     features: list[Feature] = []
     protocol: str = ""
     downtime: SystemDowntime | None = None
+    client: ClientSettings | None = None
 
     @property
     def has_shorter_timeouts(self) -> bool:
@@ -179,6 +193,14 @@ def vault_settings(
         features=list(vault_features(layout)) if layout else [],
         protocol="raft-hashicorp",
     )
+
+
+def with_client(settings: SystemSettings, route: Route, client_timeout_ms: float) -> SystemSettings:
+    """Add the settings of the system's own client, if ``route`` is the one that it takes."""
+    system = SYSTEMS[settings.system.lower()]
+    if system.client is None or route != system.route:
+        return settings
+    return msgspec.structs.replace(settings, client=system.client(client_timeout_ms))
 
 
 def at_default(settings: SystemSettings) -> SystemSettings:

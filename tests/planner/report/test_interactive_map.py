@@ -102,7 +102,7 @@ def test_sites_without_coordinates_are_clickable(tmp_path: Path) -> None:
         page := tmp_path / "p.html",
     )
     select_raft = "document.querySelector('#protocol input').click();"
-    best = placement.with_best_leader(["raft"], ["north", "south", "west"])
+    best = placement.search([], protocols=["raft"], only=["north", "south", "west"]).best[0]
     assert shown(page, select_raft) == {site: f"{ms:.1f}" for site, ms in best.per_site_ms.items()}
     assert best.leader == "north"
     moved = placement.evaluate(("raft",), ["north", "south", "east"], 0)

@@ -14,7 +14,8 @@ PLAN = {"plans": [{"protocol": "raft", "replicas": ["a", "b", "c"], "leader": "a
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_a_plan_is_read_in_the_encodings_of_editors(encoding, tmp_path):
     (tmp_path / "plan.json").write_text(json.dumps(PLAN), encoding=encoding)
-    assert PlanFolder(tmp_path).manifest["plans"] == PLAN["plans"]
+    [row] = PlanFolder(tmp_path).manifest["plans"]
+    assert row.items() >= PLAN["plans"][0].items()
 
 
 @pytest.mark.parametrize("content", [b"", b"[]", b'{"plans": [{}]}', b'{"plans": "\xff"}', b"[" * 100_000], ids=len)

@@ -258,3 +258,36 @@ def test_the_chosen_leader_outlasts_a_look_at_epaxos(tab, page):
     assert "no leader" in tab.text("#summary")
     tab.click("#protocol [value=led]")
     assert "leader in Ohio" in tab.text("#summary")
+
+
+@both_widths
+def test_a_cluster_has_its_three_rows_and_its_clients_settings(tab, width, tmp_path):
+    result = planned(tmp_path, system="consul", route=None, sites="Virginia,Frankfurt,Tokyo", leader="Tokyo")
+    tab.open(address(result), width)
+    means = tab.value("[...document.querySelectorAll('#ranking tbody tr:nth-child(even)')].map((row) => row.innerText)")
+    assert [re.search(r"(\d+)\sms", row)[1] for row in means] == ["362", "260", "73"]
+    assert "rpc_client_timeout" in tab.text("#opening")
+    tab.click(FIVE)
+    assert (selection(tab, "leader"), "260" in tab.text("#summary")) == ("us-east-1", True)
+    assert tab.value("document.documentElement.scrollWidth") <= width
+
+
+def markers(tab):
+    spot = "[each.dataset.site, each.getAttribute('transform').match(/[-.\\de]+(?=[,)])/g).map(Number)]"
+    return dict(tab.value(f"[...document.querySelectorAll('#map .site:not(.pinned)')].map((each) => {spot})"))
+
+
+@both_widths
+def test_crowded_markers_keep_their_directions_and_stay_when_one_is_removed(tab, page, width):
+    crowd = "eu-central-1,eu-central-2,eu-west-3,eu-west-2,us-east-1"
+    tab.open(f"{page}#replicas={crowd}&leader=eu-central-1&users=us-east-1:1,ap-northeast-1:1&protocol=led", width)
+    before = markers(tab)
+    frankfurt, zurich, milan = (before[site][1] for site in ("eu-central-1", "eu-central-2", "eu-south-1"))
+    assert frankfurt < zurich < milan
+
+    click_sites(tab, "eu-central-2")
+    after = markers(tab)
+    assert "eu-central-2" not in selection(tab, "replicas")
+    assert all(after[site] == before[site] for site in crowd.split(","))
+    click_sites(tab, "eu-central-2")
+    assert {*selection(tab, "replicas").split(",")} == {*crowd.split(",")}

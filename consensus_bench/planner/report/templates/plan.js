@@ -118,7 +118,10 @@ const NEIGHBOURS = 3; // how many unused regions every view offers, so that a re
 const PIN_INSET = 12; // from a pin to the edge of the map
 const PIN_GAP = 44; // from a pin to any other marker
 const MAX_MISS = 20; // the farthest that a click may be from a marker
+const NEARBY = 60; // markers that are closer keep their compass directions,
+const LEAST_LEAD = 4; // by at least this much
 let width, height, positions;
+let layout; // {spots, room}: since the last `fit`, where the sites are, and the `reach` for which each has room
 let pins; // for each site that lies beyond the view and is shown at its edge, its direction in degrees
 const position = (i) => positions[i];
 const inView = (i) => position(i).every((at, axis) => at >= 0 && at <= [width, height][axis]);
@@ -146,6 +149,7 @@ const reach = (i) => 8 + (STEP * Math.max(count(i) - 1, 0)) / 2;
 /** Fits the map to the screen and to the chosen view. One unit is one pixel, so markers and labels keep their size. */
 function fit() {
   if (data.plane) return void ([width, height] = data.plane.size);
+  layout = null;
   const view = document.querySelector("#view input:checked").value;
   const used = [...state.replicas, ...(view === "users" ? userSites() : [])].filter(isPlaced);
   const whole = view === "world" || !used.length;
@@ -166,21 +170,42 @@ function fit() {
 }
 const perRow = () => Math.max(Math.floor(width / 110), 1);
 
-/** Positions the sites. Those in `named` are pushed apart until their markers do not overlap. */
-function place(named) {
+/** Positions the sites. They move only to make room for a new marker, and never the one that was `clicked`. */
+function place(named, clicked) {
   if (data.plane) return void ({ positions } = data.plane);
   const mapHeight = projection.clipExtent()[1][1];
-  positions = indexes.map((i) => {
+  const home = indexes.map((i) => {
     const number = unplaced.indexOf(i);
     if (number >= 0) return [(((number % perRow()) + 0.5) * width) / perRow(), mapHeight + 60 * Math.floor(number / perRow()) + 36];
     const [x, y] = projection(point(i));
     return [x + i / 1000, y > mapHeight ? y + height : y]; // sites in one city must differ, and none may show below the map
   });
-  for (let round = 0; round < 30; round++) {
-    for (const [a, b] of d3.cross(named, named).filter(([a, b]) => a < b)) {
-      const offset = [0, 1].map((axis) => positions[a][axis] - positions[b][axis]);
-      const length = Math.hypot(...offset), push = Math.max(reach(a) + reach(b) + 8 - length, 0) / length / 2;
-      for (const axis of [0, 1]) { positions[a][axis] += push * offset[axis]; positions[b][axis] -= push * offset[axis]; }
+  layout ??= { spots: structuredClone(home), room: new Map() };
+  if (named.some((i) => reach(i) > (layout.room.get(i) ?? 0))) spread(layout.spots, home, named, clicked);
+  for (const i of named) layout.room.set(i, reach(i));
+  positions = structuredClone(layout.spots);
+}
+
+/** Pushes the `named` sites apart until their markers do not overlap. Neighbours keep their compass directions. */
+function spread(spots, home, named, clicked) {
+  const apart = (points, a, b) => [0, 1].map((axis) => points[a][axis] - points[b][axis]);
+  const firmness = (i) => (i === clicked ? 2 : named.includes(i) ? 1 : 0);
+  const separate = (a, b, axis, by) => {
+    const share = (1 - Math.sign(firmness(a) - firmness(b))) / 2; // the less firm one gives way
+    spots[a][axis] += share * by;
+    spots[b][axis] -= (1 - share) * by;
+  };
+  const pairs = (sites) => d3.cross(sites, sites).filter(([a, b]) => a < b);
+  const isNear = ([a, b]) => Math.hypot(...apart(home, a, b)) < NEARBY;
+  const neighbours = pairs(indexes.filter((i) => named.some((other) => isNear([i, other])))).filter(isNear);
+  for (let round = 0; round < 60; round++) {
+    for (const [a, b] of round < 40 ? pairs(named) : []) { // the last rounds only restore the directions
+      const offset = apart(spots, a, b), length = Math.hypot(...offset) || 1;
+      for (const axis of [0, 1]) separate(a, b, axis, (Math.max(reach(a) + reach(b) + 8 - length, 0) * offset[axis]) / length);
+    }
+    for (const [[a, b], axis] of d3.cross(neighbours, [0, 1])) {
+      const wanted = apart(home, a, b)[axis], side = Math.sign(wanted);
+      separate(a, b, axis, side * Math.max(Math.min(Math.abs(wanted), LEAST_LEAD) - side * apart(spots, a, b)[axis], 0));
     }
   }
 }
@@ -207,9 +232,9 @@ const circle = (r) => `M${-r},0a${r},${r} 0 1,0 ${2 * r},0a${r},${r} 0 1,0 ${-2 
 const ARROW = "M7,0L-5,5L-2,0L-5,-5Z";
 const SHAPES = { none: circle(3.5), full: circle(7), leader: circle(7), witness: "M0,-8L7.5,6H-7.5Z", learner: "M-6,-6H6V6H-6Z" };
 
-function drawMap(leader, serving) {
+function drawMap(leader, serving, clicked) {
   const named = indexes.filter((i) => !isPlaced(i) || count(i) || i in state.users);
-  place(named);
+  place(named, clicked);
   pinNeighbours(named);
   map.attr("viewBox", `0 0 ${width} ${height}`);
   dots.attr("transform", (i) => `translate(${position(i)})`).attr("display", (i) => (inView(i) ? null : "none"))
@@ -285,7 +310,7 @@ function click(i) {
   else if (act === "users") state.users[i] = state.users[i] || 1;
   if (!count(state.leader)) state.leader = null;
   if (pins.has(i) || !inView(i)) fit();
-  show();
+  show(i);
 }
 
 const bestLeader = () => evaluate([], { ...state, leader: null }).leader ?? state.replicas[0];
@@ -310,7 +335,7 @@ function leaveShare(input, site) {
   typeShare(input, site);
 }
 
-function show() {
+function show(clicked) {
   if (state.protocol === "led" && !withRole(state.replicas, ["full"]).includes(state.leader)) state.leader = bestLeader();
   const now = evaluate(state.down);
   const up = state.replicas.filter((r) => !state.down.includes(r));
@@ -322,7 +347,7 @@ function show() {
       (now.leader === null ? "no leader." : `leader in ${placeOf(now.leader)}.`)
     : votersUp >= majority(voters) ? "No replica that is up can lead: the cluster is unavailable."
       : `${votersUp} of ${voters} voters ${votersUp === 1 ? "is" : "are"} up: the cluster has no majority and is unavailable.`;
-  drawMap(now.leader, withRole(up, SERVING));
+  drawMap(now.leader, withRole(up, SERVING), clicked);
 
   const rows = d3.select("#users tbody").selectAll("tr").data([...now.latencies], ([site]) => site).join((enter) => {
     const row = enter.append("tr").attr("data-site", ([site]) => data.sites[site].code);
