@@ -159,12 +159,14 @@ def test_a_failed_replica_leaves_the_rotation():
 
 @pytest.mark.slow
 @pytest.mark.xslow
-def test_a_lost_follower_costs_the_average_user_its_share_of_the_client_timeout():
+def test_a_lost_follower_costs_the_average_user_its_share_of_the_keepalive():
     users = {"A": 3, "B": 1}
     plan = ranked_plan(system="etcd", users=users, candidates="A,B", witnesses="C", leader="A", client_timeout=4000)
     demand = Demand(users=users, route="any", learners_forward=False)
     leader, follower, tie_breaker = simulated_failures(Lab(), plan, demand, plan.own_settings)
     assert (follower.lost_users.share, follower.other_users) == (1, None)
-    assert follower.lost_users.median_ms == approx(4000 / 2, rel=0.1)
-    assert 4000 / 2 < leader.lost_users.median_ms < 4000  # and the election costs the other half of the requests
+    assert follower.lost_users.median_ms == approx(13_000 / 2, rel=0.1)
+    assert (
+        13_000 / 2 < leader.lost_users.median_ms < 13_000 / 2 + 2000
+    )  # and the election costs the other half of the requests
     assert (tie_breaker.lost_users, tie_breaker.other_users.median_ms) == (None, 0)

@@ -42,8 +42,8 @@ def etcd_client(request_timeout_ms: float) -> ClientSettings:
     return ClientSettings(
         where="clientv3.Config of every client",
         lines=[
-            f"DialKeepAliveTime: {LEAST_KEEPALIVE_S} * time.Second,",
-            f"DialKeepAliveTimeout: {_KEEPALIVE_TIMEOUT_S} * time.Second,",
+            f"DialKeepAliveTime: {LEAST_KEEPALIVE_S} * time.Second, "
+            f"DialKeepAliveTimeout: {_KEEPALIVE_TIMEOUT_S} * time.Second,"
         ],
         drop_after_ms=drop_after_ms,
         timeout_ms=min(request_timeout_ms, drop_after_ms),  # closing the connection ends its requests
