@@ -100,6 +100,7 @@ SAMPLES = {  # by a setting's name: its value, and the settings that it needs
     "most_runs": (12, {}),
     "retries": (2, {}),
     "backoff": (50, {}),
+    "drop_after": (900, {"route": "any"}),
     "saturated_presets": (["raft-etcd"], {"protocols": ["raft-etcd"]}),
     "least_samples": (20, {"client_sites": ["Virginia=10000", "Dublin"]}),
 }

@@ -117,6 +117,7 @@ SHARED: dict[str, list[Sample]] = {
     "--client-timeout": [None, "300"],
     "--retries": [None, "2"],
     "--backoff": [None, "50"],
+    "--drop-after": [None, "900"],
     "--load-rates": ["off", "20,40"],
     "--load-duration": ["0.8"],
     "--conflict-levels": ["off", "0,100"],
@@ -337,7 +338,7 @@ MODES = {
         "--conflict --read-percent --size --state-size --duration --warmup --jitter --profile --local-rtt "
         "--client-timeout --fault --precision --most-runs --process --route --read-by --witnesses --learners "
         "--preferred-leaders --zipf-constant --locality --keys-per-command --written-keys --least-samples "
-        "--saturated-presets --retries --backoff",
+        "--saturated-presets --retries --backoff --drop-after",
     ),
     "elections": Mode(
         "elections",
