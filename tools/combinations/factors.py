@@ -46,6 +46,7 @@ _READS: Final = [
     *(f"--read-percent 90 --read-by {mode}" for mode in ("index", "local", "best")),
     *(f"--read-percent 100 --read-by {mode}" for mode in ("lease", "local")),
 ]
+_ROUTES: Final = _flag("route", "leader direct any")
 _CLUSTER: Final = {
     "sites": [*SITES],
     "protocols": [
@@ -61,7 +62,7 @@ _CLUSTER: Final = {
         "--preferred-leaders {second},{first}",
         *_flag("leader", "{last} none"),
     ],
-    "route": _flag("route", "leader direct any"),
+    "route": [*_ROUTES, "--route any --drop-after 2s"],
     "reads": _READS,
     "workload": [
         *_flag("conflict", "0 25 100"),
@@ -169,7 +170,7 @@ _PLAN: Final = {
     "reads": [*_READS, "--read-percent 90 --read-by index --follower-reads"],
     "load": [*_flag("rate", "10 300"), *_flag("size", "64KB 1MB"), "--conflict 25", "--client-timeout 1000"],
     "machine": ["--profile t2-small", "--no-proof", "--topology aws-2020"],
-    "route": _CLUSTER["route"],
+    "route": _ROUTES,
 }
 _ELECTIONS: Final = {
     "protocol": _flag("protocol", "multi-paxos raft"),
@@ -211,6 +212,7 @@ RIVALS: Final = {
     r"--clients |vary clients|vary rate": "--rate",
     r"--rate ": "--clients",
     r"@[1-9]|--nemesis|--leader none": "--duration",
+    r"\.reads=": "--read-by",
     r"--precision": "--runs",
     r"--sites Virginia,Ohio,Dublin": "--candidates",
 }
@@ -221,7 +223,7 @@ NEEDS: Final = {
     r"vary state_size|--state-size": {"fault": "disk=lose"},
     r"snapshot_every|trailing_entries": {"fault": _STOPS, "end": r"\d"},
     r"vary retries|--retries": {"fault": _STOPS, "timeout": "00"},
-    r"--backoff|--reroute": {"fault": _STOPS},
+    r"--backoff|--reroute|--drop-after": {"fault": _STOPS},
     r"vary keys|--keys-per-command": {"workload": "conflict [12]|zipf|hotspot"},
     r"--written-keys|vary conflict": {"protocols": "epaxos"},
     r"disk=lose": {"end": r"\d"},
@@ -229,6 +231,7 @@ NEEDS: Final = {
     r"--learners {last}": {"sites": "London$|Tokyo,|:2"},
     r"--zone-rtt": {"sites": ":"},
     r"--saturated-presets": {"protocols": "raft-etcd"},
+    r"--read-by quorum": {"protocols": "s epaxos"},
     r"hand-over|--preferred-leaders|--witnesses|--read-by (lease|index)": {"protocols": "raft(?!\\+)(?!.*groups)"},
 }
 """What makes a setting matter. If a command matches a key, these factors get values that match these patterns."""
@@ -237,7 +240,9 @@ IMPLAUSIBLE: Final = (
     ("gcp", "empirical|Montreal"),
     ("1MB", "--rate [13]00"),
     ("--witnesses", "--client-sites {last}|{first}={last}"),
-    ("groups", "--witnesses|--learners|--preferred-leaders"),
+    ("groups", "--witnesses|--learners|--preferred-leaders|keys.per.command"),
+    ("--read-by (lease|index)", "epaxos|atlas|mencius"),
+    ("--read-by quorum", "raft|multi-paxos|mencius"),
     ("disk=lose", "mencius|atlas"),
     ("throughput study", "vary clients|vary rate"),
     ("vary conflict", "--workload"),

@@ -18,11 +18,12 @@ _ORDER: Final = (
     "latency study", "failover", "latency", "throughput", "failover", "latency", "failover",
 )  # fmt: skip
 _CANDIDATES: Final = 20
-_FREE_FACTORS: Final = 4
+_FREE_FACTORS: Final = 3
 _CHANCE: Final = {
     **dict.fromkeys(["sites", "protocols", "users", "vary", "target", "end"], 1.0),
     "fault": 0.85,
     "system": 0.6,
+    **dict.fromkeys(["state", "retries", "keys", "roles"], 0.3),
 }
 """These factors come on top of the free ones."""
 _PARTS_OF_FAULT: Final = ("target", "end")

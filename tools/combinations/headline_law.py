@@ -21,7 +21,8 @@ def unquoted_numbers(topic: Topic) -> set[str]:
 
 
 def contradictions(topic: Topic) -> Iterator[str]:
-    if missing := unquoted_numbers(topic):
+    of_the_setup = NUMBER.findall(" ".join(row.phrase for row in topic.rows))  # as in "with 50 % reads"
+    if missing := unquoted_numbers(topic) - {*of_the_setup}:
         yield f"the table lacks a quoted number: {topic.metric} {', '.join(sorted(missing))}"
 
     rows = [*filter(is_ranked, topic.deciding_rows)]

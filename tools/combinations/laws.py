@@ -30,7 +30,7 @@ _STOPS: Final = ("crash", "torn-crash", "pause", "failing-fsync", "stalling-disk
 _OUTAGES: Final = ("average_downtime_p50_ms", "downtime_p50_ms", "site_outage_ms", "outage_ms")
 _TIMES: Final = (*_OUTAGES, "catch_up_p50_ms", "catch_up_ms")
 _OVERLOAD: Final = re.compile(r"overload|not keep up|saturat|falls? behind")
-_ADVICE: Final = re.compile(r"[^.]*?\b(?:[Aa]dd|[Uu]se|[Tt]ry) (--[a-z-]+ [\w.=-]*\w)")
+_ADVICE: Final = re.compile(r"[^.]*?\b(?:[Aa]dd|[Uu]se|[Tt]ry) (--[a-z-]+ [\w.=-]*\w(?: --[a-z-]+ [\w.=-]*\w)*)")
 _LEADER_ROLES: Final = re.compile(r"leader|follower")
 
 

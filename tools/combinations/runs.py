@@ -1,17 +1,20 @@
 """Runs a command, and records what the laws need. The record is kept, so an interrupted round resumes at once."""
 
 import csv
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from typing import Final, NamedTuple
+from unittest.mock import patch
 
 import msgspec
 
 import consensus_bench
-from consensus_bench.report.memo import remembering
+from consensus_bench.report.common.pages import write
+from consensus_bench.report.model import Topic
 from consensus_bench.report.ranking import verdict
+from consensus_bench.report.tidy import write_tidy
 from tools.combinations import forked
 from tools.combinations.command import Command
 from tools.combinations.headline_law import contradictions
@@ -111,23 +114,20 @@ class Runner:
 
 
 def _observe(arguments: list[str], folder: Path) -> None:
+    """Judge the tables while they are written, because building them costs more than a short simulation."""
     facts = Facts()
+
+    def judge_and_write(topics: Sequence[Topic], file: Path) -> None:
+        facts.contradictions += [found for topic in topics for found in contradictions(topic)]
+        facts.winners = [sorted(verdict(topic.deciding_rows).winners) for topic in topics if topic.deciding]
+        write_tidy(topics, file)
+
     try:
-        with checking_trials(facts.broken_outages.append):
+        with checking_trials(facts.broken_outages.append), patch.object(write, "write_tidy", judge_and_write):
             forked.command(arguments)
-    except SystemExit as stop:
-        if (stop.code or 0) in forked.ANSWERED:
-            if arguments[0] not in ("plan", "study"):
-                _add_verdicts(facts, folder)
+    finally:
+        if folder.is_dir():
             (folder / _FACTS).write_bytes(msgspec.json.encode(facts))
-        raise
-
-
-@remembering()
-def _add_verdicts(facts: Facts, folder: Path) -> None:
-    for topic in consensus_bench.load(folder).topics:
-        facts.contradictions += contradictions(topic)
-        facts.winners.append(sorted(verdict(topic.deciding_rows).winners))
 
 
 def _digest(*parts: bytes) -> str:
