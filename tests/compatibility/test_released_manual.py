@@ -77,7 +77,8 @@ def test_each_python_name_exists():
 
 
 def test_each_function_takes_its_arguments_in_the_same_order():
-    signatures = SIGNATURE.findall(FILES["docs/api.md"].replace("    *,\n    **", "    **"))
+    [api] = [text for page, text in FILES.items() if Path(page).name == "api.md"]
+    signatures = SIGNATURE.findall(api.replace("    *,\n    **", "    **"))
     assert len(signatures) > 10
     for name, parameters in signatures:
         shown = ast.parse(f"def function{parameters}: ...").body[0].args
@@ -127,9 +128,10 @@ def test_each_session_prints_the_same(number):
 @pytest.mark.slow
 @pytest.mark.xslow
 @pytest.mark.usefixtures("_readers_folder")
-@pytest.mark.parametrize("page", ["docs/api.md", "docs/failover.md", "docs/studies.md"])
+@pytest.mark.parametrize("page", ["api.md", "failover.md", "studies.md"])
 def test_each_script_gets_a_result(page):
-    [code] = [code for name, code in blocks("python") if name == page and code.startswith("import consensus_bench")]
+    shown = [code for name, code in blocks("python") if Path(name).name == page]
+    [code] = [code for code in shown if code.startswith("import consensus_bench")]
     Path("script.py").write_text(code, encoding="utf-8")
     assert runpy.run_path("script.py")["result"].ok
 
