@@ -243,7 +243,6 @@ IMPLAUSIBLE: Final = (
     ("groups", "--witnesses|--learners|--preferred-leaders|keys.per.command"),
     ("--read-by (lease|index)", "epaxos|atlas|mencius"),
     ("--read-by quorum", "raft|multi-paxos|mencius"),
-    ("disk=lose", "mencius|atlas"),
     ("throughput study", "vary clients|vary rate"),
     ("vary conflict", "--workload"),
     ("vary workload", "--conflict"),
