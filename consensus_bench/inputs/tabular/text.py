@@ -130,7 +130,7 @@ def _rows(lines: Iterable[str], delimiter: str, file: str, first_line: int) -> I
         for line in lines:
             mark = _COMMENT.match(line)
             is_comment = mark is not None
-            yield (line[mark.end() :].replace('"', "") if mark else line.rstrip(" ")) + "\n"
+            yield (_without_stray_quotes(line[mark.end() :], delimiter) if mark else line.rstrip(" ")) + "\n"
 
     origin = f"{file}:"
     reader = csv.reader(uncommented(), delimiter=delimiter, skipinitialspace=True, strict=True)
@@ -141,6 +141,15 @@ def _rows(lines: Iterable[str], delimiter: str, file: str, first_line: int) -> I
                 yield Row(origin, first_line - 1 + reader.line_num, cells, is_comment)
     except csv.Error as error:
         raise ConfigError(f"{origin}{first_line - 1 + reader.line_num}: invalid CSV ({error})") from error
+
+
+def _without_stray_quotes(comment: str, delimiter: str) -> str:
+    """Keep a comment's quotes only if it is valid CSV. It may be a row of data that starts with "#N/A"."""
+    try:
+        next(csv.reader([comment.rstrip()], delimiter=delimiter, skipinitialspace=True, strict=True))
+    except csv.Error:
+        return comment.replace('"', "")
+    return comment.rstrip()
 
 
 def _aligned(lines: Sequence[str]) -> list[str] | None:

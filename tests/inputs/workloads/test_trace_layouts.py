@@ -176,6 +176,13 @@ def test_a_first_row_that_looks_like_a_comment_is_not_dropped():
         parse("#N/A,a,put\n1,b,get\n", time_column="1", key_column="2")
 
 
+def test_a_row_with_a_quoted_list_that_looks_like_a_comment_is_not_dropped():
+    text = 'time,key,op\n0,"[1, 2]",put\n# a 5" disk\n{},"[2, 3]",put\n2,"[3, 4]",put\n'
+    assert len(parse(text.format(1), key_list="several").rows) == 3
+    with pytest.raises(ConfigError, match=r":4: .*comment"):
+        parse(text.format("#N/A"), key_list="several")
+
+
 def test_an_audit_log_is_filtered_and_its_skipped_rows_are_counted():
     record = {"kind": "Event", "stage": "A", "requestURI": "/<key>?v=<n>", "verb": "<op>", "stageTimestamp": "<iso>Z"}
     text = json_lines(record, ("patch", "get")) + json_lines(record, ("list", "watch"))
