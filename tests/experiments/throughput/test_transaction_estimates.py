@@ -19,4 +19,6 @@ def test_batches_of_transactions_count_their_bursts(protocol, workload, factor):
     settings = {"protocols": [protocol], "workload": {"keys_per_command": 2, "records": 10_000} | workload}
     searches = scorecard_searches(prepare(make_scenario(ROUND | settings)))
     [search] = [each for each in searches if each.variant == "batched"]
-    assert Findings(search, Model()).capacity.ops == pytest.approx(FULL_BATCHES / factor)
+    found = Findings(search, Model()).capacity
+    assert found.ops == pytest.approx(FULL_BATCHES / factor)
+    assert found.ops * found.probe.cpu_us_per_op[found.replica] == pytest.approx(1e6), "the cost must fill the CPU"
