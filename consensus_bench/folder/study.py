@@ -27,6 +27,7 @@ from consensus_bench.folder.unplanned_study import former_points
 from consensus_bench.inputs.notices import warn_once
 from consensus_bench.measure.limits import Measurements, metrics_of
 from consensus_bench.measure.metrics.by_kind import OPERATION_KINDS, prefixed
+from consensus_bench.measure.outcome import TimedCopy
 from consensus_bench.migrations.fault_units import table_with_units
 from consensus_bench.migrations.studies import former_columns
 from consensus_bench.migrations.tables import migrate_latencies, migrate_study_results
@@ -48,6 +49,7 @@ class RunResult(msgspec.Struct, frozen=True, omit_defaults=True):
     values: Values = ()
     histograms: bytes = b""
     """In a study of latency, they stand for the run's operations."""
+    timed_copy: TimedCopy | None = None
 
 
 TOLERATED_COLUMN: Final = "tolerated_failures"

@@ -258,6 +258,8 @@ def _judged(
         found |= {"verdict": "inconclusive", "reason": reason + remedy if count else reason}
     elif doubt := row.get(DOUBTS, {}).get(blank.measure):
         found |= {"verdict": "inconclusive", "reason": doubt}
+    elif _number(row.get("copies")) > 0 and math.isnan(_number(row.get("catch_up_ms"))):
+        found |= {"verdict": "inconclusive", "reason": "the trial ended during a copy of the state; use --runs 3"}
     elif math.isnan(value):
         found = {"verdict": "not measured"}
     elif blank.measure in _OUTAGES and row.get("end_state") == "backlogged":

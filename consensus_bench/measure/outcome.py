@@ -130,6 +130,15 @@ class FaultImpact(msgspec.Struct, frozen=True):
     """Whether the trial did not wait for the end of a copy of the state, so that its ``catch_up`` has no time."""
 
 
+class TimedCopy(msgspec.Struct, frozen=True):
+    """What decides whether a trial that has waited for a replica can stand in for those that do not."""
+
+    catch_up_ms: float
+    copies: int
+    last_outage_ns: int
+    """When the trial's last outage ended, or 0."""
+
+
 class Outcome(msgspec.Struct, frozen=True):
     """The outcome of one run."""
 

@@ -11,7 +11,8 @@ from consensus_bench.lab.lab import Lab
 from consensus_bench.measure.copy_time import Copying
 from consensus_bench.measure.metrics.intervals import more_seeds
 from consensus_bench.measure.metrics.latency import NS_PER_S
-from consensus_bench.measure.outcome import FaultImpact, Finished
+from consensus_bench.measure.metrics.outage import DELAYED_NS
+from consensus_bench.measure.outcome import FaultImpact, Finished, TimedCopy
 from consensus_bench.measure.run import Run
 from consensus_bench.scenario.resolve import Setup
 from consensus_bench.scenario.run_list import rate_of
@@ -28,7 +29,7 @@ def with_copy_planned(setup: Setup, trial: Run, options: Options) -> Run:
     if trial.settle_s is None:
         return trial
     first_seeds = more_seeds(setup.scenario.seeds, _WAITING_SEEDS)[:_WAITING_SEEDS]
-    has_limit = any("catch_up_" in limit for limit in setup.scenario.limits)
+    has_limit = bool(setup.scenario.limits)  # it must hold in every trial, until the trial's end
     if not (trial.seed in first_seeds or has_limit or _may_disturb_later(setup, trial)):
         return replace(trial, waits_for_copy=False)
 
@@ -56,15 +57,15 @@ def _may_begin_after(fault: Fault, seconds: float) -> bool:
 
 def with_needed_copies(lab: Lab, finished: Finished) -> Finished:
     """Repeat each trial that left a copy unfinished, with the wait, unless the others show how it would have ended."""
-    timed: dict[tuple[str, str], list[FaultImpact]] = {}
+    timed: dict[tuple[str, str], list[TimedCopy]] = {}
     for trial, outcome in finished:
-        if outcome.impact and not outcome.impact.leaves_copy:
-            timed.setdefault((trial.protocol, trial.fault), []).append(outcome.impact)
+        if copy := timed_copy(outcome.impact):
+            timed.setdefault((trial.protocol, trial.fault), []).append(copy)
 
     needed = {
         position: replace(trial, waits_for_copy=True)
         for position, (trial, outcome) in enumerate(finished)
-        if outcome.impact and _must_wait(outcome.impact, timed.get((trial.protocol, trial.fault), ()))
+        if must_wait(outcome.impact, timed.get((trial.protocol, trial.fault), ()))
     }
     if not needed:
         return finished
@@ -72,14 +73,22 @@ def with_needed_copies(lab: Lab, finished: Finished) -> Finished:
     return [repeated.get(needed[at].key, pair) if at in needed else pair for at, pair in enumerate(finished)]
 
 
-def _must_wait(own: FaultImpact, timed: Sequence[FaultImpact]) -> bool:
+def timed_copy(impact: FaultImpact | None) -> TimedCopy | None:
+    """Return what a trial tells those that do not wait, if a replica returned and the trial did not leave its copy."""
+    if impact is None or impact.leaves_copy or impact.catch_up is None:
+        return None
+    outages = [period for periods in impact.down_ns.values() for period in periods]
+    if not impact.down_ns:  # with several groups, a long wait stands for the outage
+        outages = [(start, end) for start, end in impact.gaps_ns.values() if end - start >= DELAYED_NS]
+    return TimedCopy(impact.catch_up.ms, impact.catch_up.copies, max((end for _, end in outages), default=0))
+
+
+def must_wait(own: FaultImpact | None, timed: Sequence[TimedCopy]) -> bool:
     """The ``timed`` trials stand in for a copy only if they had one, took equally long and had no later outage."""
-    if not own.leaves_copy:
+    if own is None or not own.leaves_copy:
         return False
-    catch_ups = [each.catch_up for each in timed if each.catch_up]
-    if not any(each.copies for each in catch_ups):
+    if not any(each.copies for each in timed):
         return True
-    times_ms = [each.ms for each in catch_ups]
-    outage_ends_ns = [end_ns for each in timed for periods in each.down_ns.values() for _, end_ns in periods]
-    misses_outage = max(outage_ends_ns, default=0) > (own.duration_s or 0) * NS_PER_S
+    times_ms = [each.catch_up_ms for each in timed]
+    misses_outage = max(each.last_outage_ns for each in timed) > (own.duration_s or 0) * NS_PER_S
     return misses_outage or max(times_ms) > (1 + _ALIKE) * min(times_ms)

@@ -108,6 +108,8 @@ class Part(msgspec.Struct, frozen=True, kw_only=True):
     """Names the first combination that needs it, such as "clients=10"."""
     values: Values = ()
     """Those of the user's code. They are not in the key, because they may include a shard's number."""
+    stand_ins: tuple[Part, ...] = ()
+    """For a trial that does not wait for a copy of the state, those that do. It is repeated if they cannot stand in."""
 
     @property
     def scenario(self) -> Scenario | Elections:
@@ -123,7 +125,24 @@ class Part(msgspec.Struct, frozen=True, kw_only=True):
 def parts_of(setup: Setup) -> list[Part]:
     """Divide the experiment of one combination."""
     kind = _kind(setup.scenario.command)
-    return [_part(kind, setup, task) for task in kind.tasks(setup)]
+    parts = [_part(kind, setup, task) for task in kind.tasks(setup)]
+    waiting = [(part, part.subject) for part in parts if isinstance(part.subject, Run) and part.subject.waits_for_copy]
+    return [_with_stand_ins(part, waiting) for part in parts]
+
+
+def _with_stand_ins(part: Part, waiting: Sequence[tuple[Part, Run]]) -> Part:
+    trial = part.subject
+    if not isinstance(trial, Run) or trial.waits_for_copy:
+        return part
+    own = tuple(each for each, run in waiting if (run.protocol, run.fault) == (trial.protocol, trial.fault))
+    return replace(part, key=digest(part.key, [each.key for each in own]), stand_ins=own)
+
+
+def waiting_for_copy(part: Part) -> Part:
+    """Return the trial ``part``, prolonged for a copy of the state."""
+    assert isinstance(part.setup, Setup) and isinstance(part.subject, Run)
+    trial = replace(part.subject, waits_for_copy=True)
+    return replace(part, subject=trial, rows=partial(failover.trial_rows, part.setup, trial), stand_ins=())
 
 
 def _part(kind: _Kind, setup: Setup, task: _Task) -> Part:

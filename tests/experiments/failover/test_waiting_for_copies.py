@@ -1,12 +1,20 @@
 """Only the trials that need it wait for a copy of the state, and the plan knows their cost."""
 
+from functools import partial
+
 import pytest
 from msgspec.structs import replace
 
 import consensus_bench as cb
 from consensus_bench.experiments.failover.copies import with_needed_copies
 from consensus_bench.experiments.failover.trial import trials
+from consensus_bench.experiments.study.spec import prepare_study, result_of
+from consensus_bench.folder.failover import MEASUREMENTS
+from consensus_bench.folder.study import RunResult
+from consensus_bench.lab.store import Store
 from consensus_bench.measure.catch_up import CatchUp
+from consensus_bench.measure.limits import Limit, verdicts
+from consensus_bench.measure.outcome import TimedCopy
 from consensus_bench.measure.trial import run_trial
 from consensus_bench.scenario.failover import prepare_failover
 
@@ -32,7 +40,8 @@ def planned(**changes):
         ({"seeds": [9, 7, 8, 1, 2]}, 3),
         ({"background": ["crash:Ohio@3+1"]}, 3),
         ({"background": ["crash:Ohio@2+1,every=4s"]}, 5),
-        ({"limits": ["catch_up_p50_ms=9000"]}, 5),
+        ({"limits": ["catch_up_ms=9000"]}, 5),
+        ({"limits": ["downtime_ms=2000"]}, 5),
         ({**SPARE, "faults": ["change-members:leader@2,members=Virginia+Ohio+Tokyo"]}, 3),
         ({**SPARE, "faults": ["change-members:leader@2,members=Dublin+Ohio+Tokyo"]}, 5),
     ],
@@ -121,6 +130,60 @@ def test_further_seeds_wait_if_they_would_miss_an_outage_at_the_end_of_the_copy(
     lab = Repeater(replace(left, impact=impact))
     with_needed_copies(lab, [*zip(runs, [lab.outcome] * 3 + [left] * 2, strict=True)])
     assert lab.seeds == repeated
+
+
+@pytest.mark.parametrize(("wait_s", "repeated"), [(0.2, []), (2, [4, 5])])
+def test_with_several_groups_a_long_wait_is_such_an_outage(wait_s, repeated):
+    runs = planned()
+    left = run_trial(runs[-1])
+    gaps_ns = {"us-east-1": (round((19 - wait_s) * 1e9), 19 * 10**9)}
+    impact = replace(left.impact, catch_up=CatchUp(17_000, True, 1), leaves_copy=False, down_ns={}, gaps_ns=gaps_ns)
+    lab = Repeater(replace(left, impact=impact))
+    with_needed_copies(lab, [*zip(runs, [lab.outcome] * 3 + [left] * 2, strict=True)])
+    assert lab.seeds == repeated
+
+
+def small_study():
+    return prepare_study(
+        {**SMALL, "kind": "failover", "state_size": 300 * 2**20, "vary": {"client_timeout_ms": [3000]}}
+    )
+
+
+def catch_up_ms(study, result):
+    return result.rows[-1][study.columns.index("catch_up_ms")]
+
+
+@pytest.mark.parametrize(
+    ("third", "waits"),
+    [(TimedCopy(6500, 1, 0), False), (TimedCopy(7000, 1, 0), True), (TimedCopy(6000, 1, 8 * 10**9), True)],
+    ids=["alike", "slower", "late outage"],
+)
+def test_a_study_repeats_a_trial_by_the_same_rule(tmp_path, third, waits):
+    study = small_study()
+    *first, _, last = study.runs.values()
+    store = Store(tmp_path)
+    for run, copy in zip(first, [TimedCopy(6000, 1, 0), TimedCopy(6000, 1, 0), third], strict=True):
+        store.result(run.key, RunResult, partial(RunResult, [], [], [], timed_copy=copy))
+    expected_ms = pytest.approx(1000 * 300 * 2**20 / BYTES_PER_S, rel=0.1) if waits else None
+    assert catch_up_ms(study, result_of(last, store)) == expected_ms
+
+
+@pytest.mark.slow
+def test_a_shard_executes_the_trials_that_stand_in_for_its_own(tmp_path):
+    study = small_study()
+    *first, _, last = study.runs.values()
+    store = Store(tmp_path)
+    assert catch_up_ms(study, result_of(last, store)) is None
+    assert [store.closed().result(run.key, RunResult, list) for run in first] == [*map(result_of, first)]
+
+
+@pytest.mark.parametrize(
+    ("downtime_ms", "time_ms", "verdict"), [(0, 9000, "passed"), (0, None, "inconclusive"), (5000, None, "exceeded")]
+)
+def test_a_trial_that_left_its_copy_passes_no_limit(tmp_path, downtime_ms, time_ms, verdict):
+    row = {"protocol": "raft", "downtime_ms": downtime_ms, "copies": 1, "catch_up_ms": time_ms}
+    table = MEASUREMENTS._replace(rows=lambda _: [row])
+    assert [each.verdict for each in verdicts(tmp_path, [Limit("", "downtime_ms", 2000)], [table])] == [verdict]
 
 
 @pytest.mark.slow
