@@ -2,12 +2,14 @@
 
 import math
 from collections.abc import Iterator
+from itertools import product
 from typing import Final
 
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.formatting import display_names
 from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Doubt
+from consensus_bench.report.topics.catch_up import NOTABLE_MS
 from consensus_bench.simulation.faults.effects import is_blocked_repair
 
 BLOCKED: Final = Doubt("a limit of the implementation blocks the repair of a disk", 0.0, math.inf)
@@ -23,16 +25,29 @@ def with_blocked_repair(rows: Frame) -> set[str]:
 
 
 def sender_notes(rows: Frame, manifest: Manifest) -> Iterator[str]:
-    """Name the senders of a copy, if Raft and Multi-Paxos took unlike times to catch up from one."""
-    known = rows.reindex(columns=["protocol", "copies", "caught_up", "catch_up_ms"])
-    copied = known[known["copies"].gt(0) & known["caught_up"].eq(1)]
-    medians = copied.groupby("protocol")["catch_up_ms"].median()
-    timed = [name for name in manifest.protocols if name in medians]
-    rafts = [name for name in timed if "first_members" in manifest.options_of(name)]
-    paxoses = [name for name in timed if "phase1_quorum" in manifest.options_of(name)]
-    ratios = [medians[raft] / medians[paxos] for raft in rafts for paxos in paxoses]
-    if any(max(ratio, 1 / ratio) > _UNLIKE for ratio in ratios):
+    """Name the senders of a copy or of the log, if that makes Raft and Multi-Paxos take unlike times to catch up."""
+    known = rows.reindex(columns=["protocol", "copies", "caught_up", "catch_up_ms", "leader_changes"])
+    finished = known[known["caught_up"].eq(1)]
+
+    rafts, paxoses = _median_times(finished[finished["copies"].gt(0)], manifest)
+    if any(max(pair) > _UNLIKE * min(pair) for pair in product(rafts.values(), paxoses.values())):
         yield (
-            f"Under {display_names(rafts)} only the leader sends a copy of the state, once there is one. Under "
-            f"{display_names(paxoses)} any peer does, usually the nearest."
+            f"Under {display_names([*rafts])} only the leader sends a copy of the state, once there is one. Under "
+            f"{display_names([*paxoses])} any peer does, usually the nearest."
         )
+
+    rafts, paxoses = _median_times(finished[finished["copies"].eq(0) & finished["leader_changes"].gt(0)], manifest)
+    if any(raft >= max(NOTABLE_MS, _UNLIKE * paxos) for raft, paxos in product(rafts.values(), paxoses.values())):
+        yield (
+            f"Under {display_names([*rafts])} only a leader sends the log, so a replica may wait for the election. "
+            f"Under {display_names([*paxoses])} any peer can."
+        )
+
+
+def _median_times(rows: Frame, manifest: Manifest) -> tuple[dict[str, float], dict[str, float]]:
+    """Return the median times to catch up of the variants of Raft, and those of the variants of Multi-Paxos."""
+    medians = rows.groupby("protocol")["catch_up_ms"].median()
+    timed = {name: float(medians[name]) for name in manifest.protocols if name in medians}
+    rafts = {name: ms for name, ms in timed.items() if "first_members" in manifest.options_of(name)}
+    paxoses = {name: ms for name, ms in timed.items() if "phase1_quorum" in manifest.options_of(name)}
+    return rafts, paxoses

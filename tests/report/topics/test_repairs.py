@@ -1,9 +1,13 @@
 """A lost disk gives Raft and Multi-Paxos the same result, and a repair that only our EPaxos lacks decides nothing."""
 
+from types import SimpleNamespace
+
+import pandas as pd
 import pytest
 from fault_worlds import loaded
 
 import consensus_bench
+from consensus_bench.report.topics.repairs import sender_notes
 from consensus_bench.simulation.faults.effects import BLOCKED_REPAIR, is_blocked_repair
 from consensus_bench.simulation.workload import Workload
 
@@ -86,3 +90,15 @@ def test_the_senders_are_named_if_the_times_to_catch_up_differ(leader, is_named)
     times = result.trials.query("site == 'ALL'").set_index("protocol")["catch_up_ms"]
     assert (times["raft"] > 1.25 * times["multi-paxos"]) == is_named
     assert ("only the leader sends a copy" in " ".join(str(result).split())) == is_named
+
+
+@pytest.mark.parametrize(
+    ("times_ms", "elections", "notes"),
+    [((2200, 140), 1, 1), ((2200, 140), 0, 0), ((2200, 2000), 1, 0), ((300, 120), 1, 0), ((140, 2200), 1, 0)],
+    ids=["Raft waits", "no election", "alike", "not shown", "Multi-Paxos waits"],
+)
+def test_without_a_copy_the_wait_for_a_leader_is_named(times_ms, elections, notes):
+    options = {"raft": {"first_members": 0}, "multi-paxos": {"phase1_quorum": 0}}
+    manifest = SimpleNamespace(protocols=[*options], options_of=options.get)
+    columns = {"protocol": [*options], "catch_up_ms": times_ms, "leader_changes": elections}
+    assert len([*sender_notes(pd.DataFrame(columns).assign(copies=0, caught_up=1), manifest)]) == notes
