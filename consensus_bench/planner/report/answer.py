@@ -174,7 +174,7 @@ def _search_outcome(plan: Plan) -> str:
         return f"No other placement was ranked: {plan.no_search}."
     if plan.best_placement is None:
         return ""
-    return f"The search for the best placement ranked {plan.searched:,}, limited to {plan.search_limits}."
+    return f"The search ranked {plural(plan.searched, 'deployment')}, limited to {plan.search_limits}."
 
 
 def _search_condition(plan: Plan) -> Iterator[str]:

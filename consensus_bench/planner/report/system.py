@@ -243,9 +243,9 @@ def _disk_notes(plan: Plan, system: SystemSettings) -> list[str]:
     of_sites = [(site, times) for site, key, times in profile.sites or () if key == "fsync_percentiles_ms"]
     slowest_ms, site = max(((ms, site) for site, times in of_sites for _, ms in times or ()), default=(0, ""))
     if slowest_ms > system.election_timeout_ms:
-        return [Note(f"The disk in {site} has fsyncs of up to {seconds(slowest_ms)}, which exceed that timeout.")]
+        return [Note(f"The disk in {site} has fsyncs of up to {seconds(slowest_ms)}, over the election timeout.")]
     if profile.fsync_percentiles_ms or system.election_timeout_ms < ETCD_DEFAULT_MS:  # the settings have a warning
         return []
     survived_ms = system.election_timeout_ms - system.heartbeat_ms
-    fact = f"This timeout is too short if an fsync can take over {seconds(survived_ms)}."
+    fact = f"The election timeout is too short if an fsync takes over {seconds(survived_ms)}."
     return [condition(fact, "see --profile.")]
