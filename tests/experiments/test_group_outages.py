@@ -40,6 +40,16 @@ def test_idle_groups_show_their_outage():
     assert rows["ALL"]["leader_changes"] == 2
 
 
+@pytest.mark.slow
+def test_giving_up_neither_hides_the_outage_of_a_group_nor_makes_it_endless():
+    keys = {"groups": 2, "workload": {"rate": 100}, "client_timeout": 600, "duration": 6}
+    giving_up = rows_of(retries=0, **keys)
+    retrying = rows_of(**keys)
+    for site in OTHER_SITES:
+        assert giving_up[site]["failed"] > 0
+        assert giving_up[site]["longest_wait_ms"] == pytest.approx(retrying[site]["longest_wait_ms"], rel=0.1)
+
+
 def test_local_reads_alone_wait_for_no_group():
     options = {"raft+groups": {"groups": 5, "reads": "local"}}
     rows = rows_of(options=options, workload={"rate": 10, "reads": 1, "swaps": 0}, duration=4)

@@ -52,7 +52,7 @@ def broken_laws(trial, outcome):
         laws = {
             **_of_times(row, outage, downtime_ms, deadline_ns(timed, seen) / MS, (last_ns - seen.fault_ns) / MS),
             **_of_late_requests(timed.by_arrival(), seen, downtime_ms),
-            **_of_the_end(outage, requests, seen, row.site in impact.repeating),
+            **_of_the_end(outage, requests, seen, row.site in impact.repeating, impact.had_backlog),
         }
         broken += [f"{row.site}: {name}" for name, holds in laws.items() if not holds]
     return broken
@@ -86,10 +86,11 @@ def _of_late_requests(requests, seen, downtime_ms):
     }
 
 
-def _of_the_end(outage, requests, seen, is_unstable):
+def _of_the_end(outage, requests, seen, is_unstable, had_backlog):
     end_ns = seen.window.end_ns
     own = requests[~are_probes(requests)]
-    last_ms = own.measured(Window(end_ns - 2 * S, end_ns)).latency_ns / MS
+    last_s = 5 if had_backlog else 2  # near saturation, the mean of 2 s can be half the steady one by chance
+    last_ms = own.measured(Window(end_ns - last_s * S, end_ns)).latency_ns / MS
     has_level = outage.after_ms is not None and len(last_ms) >= 20
     recent = requests.due_in(Window(end_ns - 15 * S, end_ns))
     return {
