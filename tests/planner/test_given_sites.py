@@ -24,6 +24,8 @@ from consensus_bench.planner.request import plan_request
 from consensus_bench.planner.search import Demand
 from consensus_bench.planner.settings import Planning
 from consensus_bench.planner.simulations.steady_state import saved_scenario
+from consensus_bench.scenario.resolve import prepare
+from consensus_bench.scenario.scenario import make_scenario
 from consensus_bench.scenario.scenario_file import load_scenario
 
 
@@ -134,6 +136,8 @@ def test_the_users_zones_are_kept(sites, leader, replicas):
     plan = given(sites, leader=leader, system="etcd")
     assert (plan.advised.replicas, plan.advised.leader) == (tuple(replicas.split()), replicas.split()[0])
     assert not any("may not exist" in note for note in plan_notes(plan))
+    setup = prepare(make_scenario(saved_scenario(plan, Demand(users={"A": 1}), plan.advised, [])))
+    assert setup.client_sites == (setup.leader_site,) == (plan.advised.leader,)  # as the closed form assumes
 
 
 def brute_force(rtt, users, replicas, leader):

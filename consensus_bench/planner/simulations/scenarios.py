@@ -15,7 +15,7 @@ from consensus_bench.measure.metrics.latency import NS_PER_MS, NS_PER_S
 from consensus_bench.measure.outcome import Outcome
 from consensus_bench.measure.run import Run
 from consensus_bench.planner.results import TOLERATED_RATE, Elections
-from consensus_bench.planner.search import Demand, Deployment
+from consensus_bench.planner.search import Demand, Deployment, region_of
 from consensus_bench.planner.timeouts import Timeouts, timeouts_for
 from consensus_bench.scenario.given import merged
 from consensus_bench.scenario.resolve import prepare
@@ -25,7 +25,6 @@ from consensus_bench.simulation.faults.parsing import parse_faults
 from consensus_bench.simulation.world_state import Settings
 from consensus_bench.topology import Topology
 from consensus_bench.topology.deployment import share_entry
-from consensus_bench.topology.matrix import zone_name
 
 CRASHES: Final = 50
 """Leader crashes used to measure election time."""
@@ -146,7 +145,7 @@ def scenario_of(
     if deployment.leader not in deployment.preferred_leaders[:1]:  # they would depose today's leader
         del roles["preferred_leaders"]
     client_sites = [
-        share_entry(topology, _client_site(site, deployment), None if share == 1 else share, digits=6)
+        share_entry(topology, _client_site(topology, site, deployment), None if share == 1 else share, digits=6)
         for site, share in demand.users.items()
     ]
     return {
@@ -164,10 +163,11 @@ def scenario_of(
     }
 
 
-def _client_site(site: str, deployment: Deployment) -> str:
-    """Put the users of a measured zone beside its first replica, as a scenario does by itself for a region."""
-    first = zone_name(site, "a")
-    return first if named_region(site) != site and first in deployment.replicas else site
+def _client_site(topology: Topology, site: str, deployment: Deployment) -> str:
+    """Put users beside the first replica at their site. A scenario does so by itself if that is a region's lowest."""
+    there = [each for each in deployment.replicas if region_of(topology, each) == site]
+    is_implied = not there or (named_region(site) == site and there[0] == min(there))
+    return site if is_implied else there[0]
 
 
 def bypassing_learners(settings: Settings) -> Settings:
