@@ -136,7 +136,8 @@ def operation_path(response: Sent, due_ns: int, handlers: Sequence[Call], sites:
             parts.insert(0, Part(call.at_ns, text, call.replica, is_delay=True, name=short_name))
             call = _last_reply(previous, call) if is_vote_timer else previous
 
-    return path_of(due_ns, calls[::-1], parts, waits[::-1])
+    path = path_of(due_ns, calls[::-1], parts, waits[::-1])
+    return path._replace(parts=path.parts or [Part(due_ns, "no wait")])  # a local read can take no time
 
 
 def _last_reply(start: Call, end: Call) -> Call:

@@ -59,6 +59,7 @@ def telling_site(table: Frame) -> str:
     medians = _measured(table).groupby(["site", "protocol"], observed=True)["latency_ns"].median().unstack()
     if not len(medians):
         raise ConfigError("no measured operation has completed")
+    medians = medians.clip(lower=1)  # a local read can take no time
     ratios = medians.max(axis=1) / medians.min(axis=1) if len(medians.columns) > 1 else medians.max(axis=1)
     return str(ratios.idxmax())
 
