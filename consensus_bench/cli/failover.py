@@ -37,10 +37,10 @@ def command(ctx: click.Context, /, scenario: Path | None, as_json: bool, quiet: 
 
     Common faults are crash-leader, pause-leader, disk-stall-leader (fsync never completes), deaf-leader (it can send
     but not receive), mute-leader (the reverse), crash-site:SITE and partition:leader|* (isolates the leader's site).
-    docs/reference/faults.md lists them all. In a leaderless protocol, "leader" means the replica at the site where
-    the other protocols have their leader.
+    docs/reference/faults.md lists them all. In a leaderless protocol, "leader" is the replica where the others have
+    their leader.
 
-    SCENARIO is a TOML file of settings (docs/reference/scenarios.md). Flags override it.
+    SCENARIO is a TOML file (docs/reference/scenarios.md). Flags override it.
 
     \b
     consensus-bench failover

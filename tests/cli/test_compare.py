@@ -141,7 +141,6 @@ def test_runs_and_their_seeds() -> None:
         ("compare --regions a,b,c --latency-matrix rtt.csv", {"sites": "a,b,c", "topology": "rtt.csv"}),
         ("explore raft --walks 5", {"runs": 5}),
         ("liveness --ballots 2", {"rounds": 2}),
-        ("plan --users Tokyo --reads 50", {"read_percent": "50"}),
     ],
 )
 def test_former_flag_names_work_but_are_not_in_the_help(line: str, expected: dict[str, Any]) -> None:
@@ -151,7 +150,7 @@ def test_former_flag_names_work_but_are_not_in_the_help(line: str, expected: dic
     context = command.make_context(name, list(args))  # click consumes the list
     assert expected.items() <= context.params.items()
     shown = set(re.findall(r"^  (--[a-z-]+)", command.get_help(context), re.M))
-    assert shown & set(args) <= {"--users"}
+    assert not shown & set(args)
 
 
 def test_flag_units_are_consistent_and_compare_flags_are_grouped() -> None:

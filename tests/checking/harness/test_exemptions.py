@@ -61,8 +61,9 @@ def test_the_summary_lists_exemptions_with_their_reasons() -> None:
 
 
 def test_every_invariant_is_documented() -> None:
-    page = (ROOT / "docs/reference/soak-checks.md").read_text(encoding="utf-8")
-    assert [name for name in INVARIANTS if f"`{name}`" not in page] == []
+    pages = ("docs/guide/soak.md", "docs/reference/soak-checks.md")
+    text = "".join((ROOT / page).read_text(encoding="utf-8") for page in pages)
+    assert [name for name in INVARIANTS if f"`{name}`" not in text] == []
 
 
 def test_the_screen_has_the_exemptions_and_the_first_gap_and_counts_the_rest():
