@@ -437,7 +437,7 @@ class Placement:
             considered[tuple(members)] = scan.considered
             if not found:
                 if math.isinf(farthest_ms):
-                    self._refuse_gaps(candidates)
+                    self._refuse_gaps(only or candidates)
                 including = "" if leader is None else f", including the leader {leader},"
                 near = f"no {min(sizes)} of the candidates{including} are within {farthest_ms:.0f} ms of each other"
                 remedy = "lower --min-distance" if min_distance_km else "add candidates"

@@ -25,6 +25,7 @@ UNUSUAL = {
     "state_size": "1MB",
     "retries": 2,
     "backoff": 50,
+    "drop_after": "2s",
     "duration": 9,
     "warmup": 3,
     "seed": 7,

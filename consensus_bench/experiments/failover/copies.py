@@ -58,12 +58,14 @@ def _may_begin_after(fault: Fault, seconds: float) -> bool:
 def with_needed_copies(lab: Lab, finished: Finished) -> Finished:
     """Repeat each trial that left a copy unfinished, with the wait, unless the others show how it would have ended."""
     timed: dict[tuple[str, str], list[TimedCopy]] = {}
+    weights: dict[tuple[str, str], float] = {}  # with the copy
     for trial, outcome in finished:
         if copy := timed_copy(outcome.impact):
             timed.setdefault((trial.protocol, trial.fault), []).append(copy)
+            weights[trial.protocol, trial.fault] = trial.weight
 
     needed = {
-        position: replace(trial, waits_for_copy=True)
+        position: replace(trial, waits_for_copy=True, weight=weights.get((trial.protocol, trial.fault), trial.weight))
         for position, (trial, outcome) in enumerate(finished)
         if must_wait(outcome.impact, timed.get((trial.protocol, trial.fault), ()))
     }

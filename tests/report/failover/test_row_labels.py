@@ -127,6 +127,13 @@ def test_the_mean_afterwards_does_not_skip_the_site_that_each_trial_hits():
     assert scores["mean_before_ms"] == 1 and isnan(scores["mean_after_ms"])
 
 
+def test_the_mean_afterwards_comes_from_the_trials_that_wait_for_a_copy():
+    waiting = [three_sites(seed=seed, after_ms=3, after_ops=3, catch_up_ms=9000) for seed in range(3)]
+    leaving = [three_sites(seed=seed, after_ms=nan, after_ops=nan, catch_up_ms=nan) for seed in range(3, 10)]
+    trials = pd.concat([*waiting, *leaving], ignore_index=True).assign(copies=1)
+    assert scores_in(trials, {})["mean_after_ms"] == 3
+
+
 def test_each_trial_counts_the_clients_that_survive_it():
     first = three_sites(seed=1, crashed=[True, False, False], after_ms=[nan, 20, 30])
     second = three_sites(seed=2, crashed=[False, True, False], after_ms=[10, nan, 50])
