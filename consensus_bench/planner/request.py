@@ -151,6 +151,24 @@ class PlanRequest(msgspec.Struct, frozen=True, kw_only=True):
         return warnings
 
 
+def _limits(given: Planning, protocols: list[str], demand: Demand) -> list[Limit]:
+    """A system's preset replaces the other protocols with a leader."""
+    limits = inputs.limits(given.limits, protocols, demand)
+    if not given.system:
+        return limits
+    preset = SYSTEMS[given.system].protocol
+    return [each._replace(protocol=preset) if each.protocol in LEADER_BASED else each for each in limits]
+
+
+def _in_use(
+    matrix: Topology, clients: list[str], space: Space, today: list[str] | None, elsewhere: Space | str
+) -> Topology:
+    """Keep only those sites of a user's table that the plan may use."""
+    used = [*clients, *space.candidates, *space.roles.named, *space.roles.choices, *(today or ())]
+    used += elsewhere.candidates if isinstance(elsewhere, Space) else []
+    return matrix.restricted(used)
+
+
 def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
     """Raise ``ConfigError`` for the first invalid argument. ``named`` are the settings that the user stated."""
     profile, measurement = with_measurement(given.profile)
@@ -167,9 +185,7 @@ def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
     own = [SYSTEMS[given.system].protocol] if given.system else protocols
     searched = list(dict.fromkeys([*protocols, *own]))
 
-    limits = inputs.limits(given.limits, searched, demand)
-    if given.system:  # its preset replaces the other protocols with a leader
-        limits = [each._replace(protocol=own[0]) if each.protocol in LEADER_BASED else each for each in limits]
+    limits = _limits(given, searched, demand)
     profile = inputs.checked_profile(matrix, profile)
 
     leader = None if given.leader is None else inputs.leader(matrix, given.leader, protocols)
@@ -180,13 +196,11 @@ def plan_request(given: Planning, named: Collection[str]) -> PlanRequest:
     search_space = partial(_search_space, given, named, matrix, roles, None if cluster else leader, clients, restricted)
     space = _given_space(matrix, sites, clients) if sites else search_space()
     elsewhere = _space_or_reason(given, search_space) if sites else ""
-    used = [*clients, *space.candidates, *space.roles.named, *space.roles.choices, *(today or ())]
-    used += elsewhere.candidates if isinstance(elsewhere, Space) else []
 
     return PlanRequest(
         given=given,
         prices=load_prices(matrix, None if given.prices is None else Path(given.prices)),
-        topology=matrix if given.topology in topology_names() else matrix.restricted(used),
+        topology=matrix if given.topology in topology_names() else _in_use(matrix, clients, space, today, elsewhere),
         demand=_system_demand(given, demand),
         requested_demand=demand,
         protocols=protocols,
