@@ -75,6 +75,7 @@ def test_every_experiment_is_tested_here():
 
 
 @pytest.mark.parametrize("kind", EVERY_KIND)
+@pytest.mark.xslow
 def test_an_interrupted_experiment_resumes_and_writes_the_same_tables(kind, finished, tmp_path):
     def interrupt(done, *_):
         if done == 1:
@@ -90,6 +91,7 @@ def test_an_interrupted_experiment_resumes_and_writes_the_same_tables(kind, fini
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("kind", EVERY_KIND)
 def test_the_saved_scenario_repeats_the_experiment(kind, finished, tmp_path):
     first = finished(kind)
@@ -101,6 +103,7 @@ def test_the_saved_scenario_repeats_the_experiment(kind, finished, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("kind", EVERY_KIND)
 def test_limits_are_in_the_result_the_manifest_and_at_the_top_of_the_report(kind, finished):
     result = finished(kind, limits=LIMITS[kind])

@@ -40,6 +40,7 @@ def test_json_rows_keep_text_and_have_no_nan_or_infinity():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("name", RUNS)
 def test_json_frames_and_limits_agree_with_the_table(name, tmp_path):
     result = consensus_bench.failover(**COMMON | RUNS[name], out=tmp_path)
@@ -62,6 +63,7 @@ def test_json_frames_and_limits_agree_with_the_table(name, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_study_sees_the_outage_of_writes_at_the_faulty_replica(tmp_path):
     settings = COMMON | RUNS["local reads at the fault"]
     printed_ms = consensus_bench.failover(**settings, out=tmp_path / "one").scores["downtime_p50_ms"].item()

@@ -55,6 +55,7 @@ def test_a_row_has_the_operations_behind_its_scores(conflicts):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_loaded_folder_and_the_command_line_open_it_too(conflicts, tmp_path):
     row = consensus_bench.load(conflicts.folder).rerun({"workload.conflict": 2}, jobs=1)
     file = conflicts.folder / "scenario.toml"
@@ -82,6 +83,7 @@ def test_a_row_keeps_the_seeds_that_the_precision_added(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_row_that_no_longer_repeats_says_so(conflicts, tmp_path, caplog):
     copy = without_checksums(shutil.copytree(conflicts.folder, tmp_path / "copy"))
     for file in (copy / "pooled.parquet", *copy.glob("results/*.parquet")):

@@ -317,6 +317,7 @@ def test_every_declared_metric_of_a_study_of_elections_can_regress(tmp_path: Pat
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_column_is_not_judged_across_its_two_definitions(tmp_path: Path) -> None:
     """Only the later release weights the sites."""
     one, two = (unpack(release, "compare", tmp_path) for release in ("0.2.0", "0.3.0"))

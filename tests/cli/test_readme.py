@@ -107,6 +107,7 @@ def test_the_pictures_are_small() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_figures_are_those_of_the_committed_results() -> None:
     for page, texts in readme.blocks().items():
         committed = (ROOT / page).read_text(encoding="utf-8")

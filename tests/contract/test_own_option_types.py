@@ -53,6 +53,7 @@ def test_unused_options_do_not_change_a_failover(spec, tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_other_commands_accept_them(spec, tmp_path, monkeypatch):
     skip_rendering(monkeypatch)
     small = ["--sites", SMALL["sites"], "--runs", 1, "--duration", 3, "--clients", 1, "--conflict-levels", "off"]

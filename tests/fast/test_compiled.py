@@ -163,6 +163,7 @@ def python(*arguments: str, pure: bool = False, cwd: Path = ROOT) -> str:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_host_gives_identical_results(tmp_path: Path) -> None:
     """Covers reads, snapshots, a restart and a leadership transfer."""
     line = f"compare {SMALL} --clients 1 --duration 4 --no-sweeps --read-percent 50 --set snapshot_every=5"
@@ -231,6 +232,7 @@ def test_the_list_command_has_the_same_output_under_both_engines() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_clock_and_user_processes_pass_their_own_tests() -> None:
     names = ("clock", "simulation_handle")
     files = [str(next(TESTS.rglob(f"test_{name}.py"))) for name in names]
@@ -238,6 +240,7 @@ def test_the_clock_and_user_processes_pass_their_own_tests() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_compiled_engine_refuses_random_schedules_but_loads_soak_results(tmp_path: Path) -> None:
     run_soak(Soak(protocol="raft", runs=1), tmp_path, jobs=1)
     script = f"""

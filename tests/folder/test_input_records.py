@@ -256,6 +256,7 @@ def test_a_users_protocol_is_found_from_another_directory_and_fails_without_a_pa
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 @pytest.mark.parametrize("command", ["compare", "study"])
 def test_a_repeat_reads_and_names_a_changed_file(command, caplog):
     run = getattr(cb, command)
@@ -279,6 +280,7 @@ def test_a_repeat_reads_and_names_a_changed_file(command, caplog):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_plan_records_its_table(caplog, project):
     inputs = {"topology": project / "in/pings.csv", "profile": project / "in/scrape.txt"}
     cb.plan(["elm", "oak"], **inputs, no_proof=True, out=project / "plan")

@@ -19,6 +19,7 @@ pytestmark = pytest.mark.slow
     [({"rate": 100}, 1, 0.1), ({"clients": 10}, 1, 0.05), ({"clients": 2, "read_percent": 100}, 1.5, 0.2)],
     ids=["open loop", "closed loop", "reads"],
 )
+@pytest.mark.xslow
 def test_latency_by_site_and_messages_per_operation(library, tmp_path, load, latency_ms, messages):
     result = consensus_bench.compare(
         protocols=[MODEL, library(LIBRARY)], runs=1, duration=5, no_sweeps=True, jobs=1, out=tmp_path, **load

@@ -90,6 +90,7 @@ def test_a_follower_catches_up_from_a_snapshot_on_a_slow_link(library, spec):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_files_do_not_depend_on_the_number_of_jobs(library, tmp_path):
     settings = SMALL | {"protocols": [library(spec) for spec in SHIPPED], "runs": 2, "no_sweeps": True}
     for jobs in (1, 2):

@@ -442,6 +442,7 @@ def test_an_imported_process_is_compared_with_its_file(notebook, wrap):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_second_call_simulates_again_and_a_rerun_is_refused(notebook, monkeypatch):
     main = notebook("C = [10]", HELD.format("C[0]"))
     means = []

@@ -30,6 +30,7 @@ def headroom(monkeypatch):
     del sys.modules["headroom"], SETTINGS["headroom"], TABLE_KINDS["headroom"]
 
 
+@pytest.mark.xslow
 def test_it_resumes_in_workers_and_checks_a_limit(tmp_path):
     def interrupt(finished, _planned, _share):
         if finished:
@@ -52,6 +53,7 @@ def test_it_resumes_in_workers_and_checks_a_limit(tmp_path):
     assert again.results.equals(result.results)
 
 
+@pytest.mark.xslow
 def test_a_study_maps_it_over_its_combinations(tmp_path):
     settings = data_with(StudyOptions, **GIVEN, kind="headroom", vary=["raft.window=4,8"])
     result = run_experiment("study", None, settings | {"out": tmp_path, "jobs": 2, "limits": ["headroom_ops=100"]})

@@ -142,6 +142,7 @@ def test_a_table_may_change_in_what_was_not_simulated():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_new_results_remove_the_report_of_the_former_ones():
     COMMANDS["compare"](out="out", **OWN).write_report()
     with writing(Path("out")) as stage:
@@ -223,6 +224,7 @@ def test_a_study_notices_an_edit_of_a_hosts_second_file():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_study_reuses_a_users_runs_to_resume_to_grow_and_to_merge():
     def study(delay_ms, sizes, **more):
         write_delay(delay_ms)

@@ -72,6 +72,7 @@ def test_an_experiment_resumes(kind, ending, saved, tmp_path):
     ("kind", "suffix"), [*((kind, ".msgpack") for kind in KINDS), ("compare", ".npy"), ("failover", ".npy")]
 )
 @pytest.mark.parametrize("kept", [0, 0.5])
+@pytest.mark.xslow
 def test_an_unreadable_run_is_simulated_again(kind, suffix, kept, saved, tmp_path, caplog):
     whole = tables(kind, tmp_path / "whole")
     count = len(saved)

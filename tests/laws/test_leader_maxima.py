@@ -75,6 +75,7 @@ def maximum(protocol, rtts_ms, settings, folder):
 
 
 @cases
+@pytest.mark.xslow
 def test_raft_and_multi_paxos_have_the_same_maximum(case, tmp_path):
     raft, paxos = (maximum(protocol, *drawn(case), tmp_path) for protocol in LEADERS)
     assert raft > 0
@@ -113,6 +114,7 @@ def test_lagging_followers_save_a_full_cpu_only_the_commands_that_they_miss(case
 
 
 @cases
+@pytest.mark.xslow
 def test_a_slightly_longer_link_or_larger_value_moves_the_maximum_slightly(case, tmp_path):
     rtts_ms, settings = drawn(case)
     protocol = LEADERS[case % 2]
@@ -155,6 +157,7 @@ def test_a_lagging_follower_takes_what_its_link_and_disk_carry(name, protocol):
 
 
 @pytest.mark.parametrize(("protocol", "loss"), [("raft", 0.01), ("multi-paxos", 0.001), ("epaxos", 0.01)])
+@pytest.mark.xslow
 def test_packet_loss_limits_the_maximum_as_in_tcp_reno(protocol, loss, tmp_path):
     """Mathis et al.: a link carries 1.22 packets per round trip, divided by the root of the loss."""
     settings = {"sites": ["a", "b", "c"], "leader": "a", "client_sites": ["a"], "size": 4 * KB}

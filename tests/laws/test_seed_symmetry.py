@@ -87,6 +87,7 @@ def test_the_scores_of_a_comparison(run, case):
 
 
 @every_case
+@pytest.mark.xslow
 def test_the_sites_of_a_comparison(run, case):
     assert_summarizes(*(sites_of(each.run) for each in run("compare", case)))
 

@@ -151,6 +151,7 @@ def test_a_finished_world_is_freed(protocol: str, changes: dict[str, Any], monke
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_collector_is_left_no_objects_per_operation() -> None:
     def garbage(rate: int) -> tuple[int, int]:
         run = run_of(protocols=["epaxos"], workload={"rate": rate})

@@ -185,6 +185,7 @@ def test_a_protocol_that_does_not_keep_up_fails_its_limit_and_the_others_are_ran
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_diff_does_not_compare_a_rate_that_the_command_changed(tmp_path):
     def run(name, **given):
         quick = QUICK | {"protocols": "raft", "duration": 2, "no_sweeps": True}

@@ -46,6 +46,7 @@ def test_each_row_of_a_study_decides_as_its_command():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_it_does_not_lose_for_lack_of_batching_and_cannot_win_by_it(tmp_path):
     given = SHORT | {"clients": 30, "no_sweeps": True}
     result = consensus_bench.compare(**given, out=tmp_path / "chosen")

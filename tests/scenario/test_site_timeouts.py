@@ -116,6 +116,7 @@ def test_slowed_machines_scale_every_timeout():
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_failover_counts_the_new_leaders_by_site(tmp_path):
     options = {"far": by_site(us_west_2=[3000, 300_000]), "near": by_site(us_west_2=[300, 600])}
     data = scenario(options, ["far=raft", "near=raft"]) | {"leader": SITES[0], "workload": {"rate": 5}}

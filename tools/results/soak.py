@@ -14,7 +14,7 @@ from consensus_bench.checking.soak.tables import statistic_label
 from consensus_bench.folder.latency_tables import read_csv
 from tools.results.pages import RESULTS, table
 
-RUNS: Final = {"multi-paxos": 200, "raft": 200, "epaxos": 200}
+RUNS: Final = dict.fromkeys(("multi-paxos", "raft", "epaxos"), DEFAULT_RUNS)
 PAGE: Final = """# Soak of {protocol}
 
 [Randomized fault injection](../../../docs/guide/soak.md) with `consensus-bench soak {protocol} --runs {runs} --seed 1`

@@ -5,11 +5,11 @@ from typing import Final
 import msgspec
 
 LEAST_KEEPALIVE_S: Final = 10
-"""grpc-go raises any shorter interval to this (``KeepaliveMinPingTime``), so it is the advised one."""
+"""grpc-go raises any shorter interval to this (its KeepaliveMinPingTime), so it is the advised one."""
 _KEEPALIVE_TIMEOUT_S: Final = 3
 """Several times the longest round trip on Earth, so that a lost packet closes no connection."""
 CONSUL_CALL_TIMEOUT_MS: Final = 10_000.0
-"""It exceeds the 7 s for which a server holds a call during an election (``rpc_hold_timeout``)."""
+"""It exceeds the 7 s for which a server holds a call during an election (its rpc_hold_timeout)."""
 
 
 class ClientSettings(msgspec.Struct, frozen=True, kw_only=True):

@@ -138,6 +138,7 @@ PAXOS_MUTANTS = [
 
 @pytest.mark.parametrize(("name", "bounds", "length"), PAXOS_MUTANTS)
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_basic_paxos_mutant_has_a_shortest_counterexample(name: str, bounds: dict[str, Any], length: int) -> None:
     report = cached_explore(mutant(name), Bounds(**bounds))
     assert report.extent == "violated" and report.trace is not None

@@ -102,6 +102,7 @@ def violation_of(mutant: type, style: Any, faults: Any = None, expected: str = "
     ],
 )
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_counterexample_is_minimal_and_replays(file: str, name: str, expected: str, tmp_path: Path) -> None:
     mutant = getattr(importlib.import_module(f"{file}_mutants"), name)
     found = execution_of(violation_of(mutant, Episodes, expected=expected))

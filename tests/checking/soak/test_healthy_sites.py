@@ -95,6 +95,7 @@ def with_bad_replica(protocol: str, seeds: int) -> list[Scenario]:
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_bad_replicas_vary_in_fault_role_and_clients() -> None:
     drawn = with_bad_replica("raft", 220)
     assert {each.name for each in drawn} == {BAD_LINKS, BAD_MACHINE}

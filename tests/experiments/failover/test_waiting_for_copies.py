@@ -187,6 +187,7 @@ def test_a_trial_that_left_its_copy_passes_no_limit(tmp_path, downtime_ms, time_
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_command_takes_the_time_from_three_trials_and_replays_the_copy(tmp_path):
     result = cb.failover(
         protocols=["raft"], sites=SMALL["sites"], leader="Virginia", rate=5, faults=[LOST], state_size="1200MB", runs=5,

@@ -202,6 +202,7 @@ def test_diff_of_a_study_without_pooled_rows_says_that_it_shows_means(folder, tm
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_diff_shows_the_percentile_of_all_operations(folder, tmp_path, p99_ms):
     def tail(after):
         changes = consensus_bench.diff(folder, after).changes

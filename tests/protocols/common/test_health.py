@@ -430,6 +430,7 @@ def lagging_and_aside(*faults, **settings):
 
 
 @slow
+@pytest.mark.xslow
 def test_an_epaxos_replica_that_lags_does_not_repeat_the_requests_that_it_has_delegated():
     run = lagging_and_aside(record=True)
     late = [each for each in run.recorder.messages if each.kind == "Delegate" and each.leave_ns > 14e9]

@@ -93,6 +93,7 @@ def test_a_lower_bound_can_only_exceed_a_limit(measure, limit_ms, verdict, tmp_p
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_the_first_screen_of_a_study_has_every_time_if_one_is_long(tmp_path):
     settings = SLOW_REPAIR | {"background": [], "vary": {"state_size": [0, "100MB", "200MB"]}}
     study = consensus_bench.study(kind="failover", **settings, out=tmp_path / "study")

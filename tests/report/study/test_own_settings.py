@@ -77,6 +77,7 @@ def test_flexible_quorums_show_their_price(tmp_path):
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_crashed_clients_have_no_downtime_and_faults_keep_their_name(tmp_path, monkeypatch):
     monkeypatch.setattr(trial, "probes_if_light", lambda *_, **__: None)  # so that no request is in flight at the crash
     study = simulated(tmp_path, kind="failover", rate=6, vary={"faults": ["crash-site:leader", "crash:leader"]})
@@ -91,6 +92,7 @@ def test_crashed_clients_have_no_downtime_and_faults_keep_their_name(tmp_path, m
 
 
 @pytest.mark.slow
+@pytest.mark.xslow
 def test_a_varied_bandwidth_is_named_as_the_limit(tmp_path):
     study = simulated(tmp_path, kind="throughput", size=65536, vary={"profile.bandwidth_mbps": [50, 100]})
     assert [row[1] for row in study.findings()[1].rows if "limited" in row[0]] == ["network"] * 2
