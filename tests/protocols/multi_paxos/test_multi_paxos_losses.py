@@ -26,7 +26,7 @@ def promised_and_lost(protocol: type[Replica], size: int = 5, **settings) -> Net
 
 
 def both_ballots_choose(network: Network, with_leader: set[int], with_candidate: set[int]) -> Network:
-    """The candidate asks again. Then leader 0 proposes A, and the candidate B. Only replica 1 is in both quorums."""
+    """The candidate retries. Then leader 0 proposes A, and the candidate B. Only replica 1 is in both quorums."""
     candidate = max(with_candidate)
     network.fire(candidate, "retry")
     network.exchange(among=with_candidate - {1})
