@@ -1,7 +1,7 @@
 """Predicts how long a replica needs for a copy of the state, to plan the length and the cost of a run."""
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from consensus_bench.contract import Options
@@ -40,6 +40,12 @@ class Copying(NamedTuple):
         receivers = self._receivers(fault)
         senders = range(len(self.sites)) if sender is None or sender in receivers else [sender]
         return max((self._seconds(me, to) for me in senders for to in receivers if me != to), default=0.0)
+
+    def stall_s(self, fault: Fault, copy_s: float, client_sites: Collection[str]) -> float:
+        """Return how long a receiver's own clients wait after a copy, while it executes what it has missed."""
+        sites = [self.sites[replica] for replica in self._receivers(fault) if self.sites[replica] in client_sites]
+        execute_us = max((self.profile.at(site).execute_us for site in sites), default=0.0)
+        return self.rate * copy_s * self.workload.key_count * execute_us / 1e6
 
     def _needs_copy(self, fault: Fault, options: Options) -> bool:
         if self.state_bytes <= _CHUNK_BYTES:

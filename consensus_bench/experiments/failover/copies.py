@@ -1,7 +1,7 @@
 """Which trials wait for a copy of the state. Its time hardly depends on the seed, so most need not simulate it."""
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -22,6 +22,8 @@ _WAITING_SEEDS: Final = 3
 _ALIKE: Final = 0.1
 _OPERATIONS_PER_COPY_S: Final = 40
 """The chunks, heartbeats and polls of one second cost about as much to simulate as this many operations."""
+_VISIBLE_STALL_S: Final = 0.2
+"""Between distant regions, a shorter stall is within the usual gaps between responses, and so no outage."""
 
 
 def with_copy_planned(setup: Setup, trial: Run, options: Options) -> Run:
@@ -32,14 +34,33 @@ def with_copy_planned(setup: Setup, trial: Run, options: Options) -> Run:
     has_limit = bool(setup.scenario.limits)  # it must hold in every trial, until the trial's end
     if not (trial.seed in first_seeds or has_limit or _may_disturb_later(setup, trial)):
         return replace(trial, waits_for_copy=False)
+    return _waiting(trial, _copy_s(setup, trial, options))
 
+
+def likely_repeats(setup: Setup, trials: Iterable[Run]) -> Iterator[Run]:
+    """Yield the ``trials`` that will probably have to wait after all, because the copy ends in an outage."""
+    options = {entry.label: entry.all_options(len(setup.sites)) for entry in setup.entries}
+    for trial in (trial for trial in trials if not trial.waits_for_copy):
+        copy_s = _copy_s(setup, trial, options[trial.protocol])
+        if _copying(setup, trial).stall_s(trial.settings.faults[0], copy_s, setup.client_sites) >= _VISIBLE_STALL_S:
+            yield _waiting(trial, copy_s)
+
+
+def _copying(setup: Setup, trial: Run) -> Copying:
     settings = trial.settings
     rate = rate_of(settings)
-    copying = Copying(setup.sites, setup.geography, setup.profile, settings.workload, rate, settings.state_bytes)
-    copy_s = copying.catch_up_s(settings.faults[0], options, settings.first_leader)
-    if copy_s == math.inf:
-        return trial
-    return replace(trial, weight=trial.weight + (rate + _OPERATIONS_PER_COPY_S) * copy_s)
+    return Copying(setup.sites, setup.geography, setup.profile, settings.workload, rate, settings.state_bytes)
+
+
+def _copy_s(setup: Setup, trial: Run, options: Options) -> float:
+    """A copy for which the load leaves no capacity does not prolong a trial."""
+    copy_s = _copying(setup, trial).catch_up_s(trial.settings.faults[0], options, trial.settings.first_leader)
+    return copy_s if copy_s < math.inf else 0.0
+
+
+def _waiting(trial: Run, copy_s: float) -> Run:
+    operations = (rate_of(trial.settings) + _OPERATIONS_PER_COPY_S) * copy_s
+    return replace(trial, waits_for_copy=True, weight=trial.weight + operations)
 
 
 def _may_disturb_later(setup: Setup, trial: Run) -> bool:

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 import consensus_bench as cb
-from consensus_bench.experiments.failover.copies import with_needed_copies
+from consensus_bench.experiments.failover.copies import likely_repeats, with_needed_copies
 from consensus_bench.experiments.failover.trial import trials
 from consensus_bench.experiments.study.spec import prepare_study, result_of
 from consensus_bench.folder.failover import MEASUREMENTS
@@ -49,6 +49,19 @@ def planned(**changes):
 )
 def test_the_first_three_seeds_wait_unless_a_verdict_or_a_limit_needs_all(changes, waiting):
     assert [trial.waits_for_copy for trial in planned(**changes)] == [True] * waiting + [False] * (5 - waiting)
+
+
+@pytest.mark.parametrize(
+    ("state_size", "client_sites", "seeds"),
+    [("20GB", ["Dublin"], [4, 5]), ("10GB", ["Dublin"], []), ("20GB", ["Virginia"], [])],
+)
+def test_the_estimate_expects_repeats_if_a_backlog_stalls_the_replicas_clients(state_size, client_sites, seeds):
+    """20 GB take 400 s, whose 40,000 writes take 0.28 s to execute."""
+    changes = {"state_size": state_size, "client_sites": client_sites, "workload": {"rate": 100}}
+    setup = prepare_failover(SMALL | changes)
+    first, *later = trials(setup)
+    repeats = [*likely_repeats(setup, later)]
+    assert [(trial.seed, trial.weight) for trial in repeats] == [(seed, pytest.approx(first.weight)) for seed in seeds]
 
 
 def test_a_trial_that_does_not_wait_has_its_usual_length():
