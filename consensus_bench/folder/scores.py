@@ -72,9 +72,9 @@ OVER_ALL_RUNS: Final = {
     "outage_ms": _on_availability(TIME, "Longest outage, all sites"),
     "site_outage_ms": _on_availability(TIME, "Longest outage at one site"),
     "longest_wait_ms": _on_availability(TIME, "Longest wait of an operation"),
-    "unanswered": _on_availability(FAILURES, "Operations without a response"),
+    "unanswered": _on_availability(FAILURES, "Failed requests, all runs"),
     "failed": _on_availability(FAILURES, "Failed requests per run", 1),
-    "given_up": _on_availability(FAILURES, "Abandoned operations"),
+    "given_up": _on_availability(FAILURES, "Abandoned requests"),
     **TOLERANCE,
 }
 """The scores of a comparison's main runs that are a maximum, a total or a mean over all of them."""

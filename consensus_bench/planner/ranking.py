@@ -262,7 +262,7 @@ def _with_doubtful_round_trips(request: PlanRequest, ranked: Plan, raft: Deploym
     relevant = [raft, *ranked.shown]
     if lowered := with_lower_rtts(topology):
         otherwise = request.placement(lowered, request.demand)
-        relevant += _search(request, otherwise, request.own, "checking the doubtful round trips").choices(1)
+        relevant += _search(request, otherwise, request.own, "checking the uncertain round trips").choices(1)
 
     warnings = list(topology.warnings)
     for deployment in relevant:

@@ -44,6 +44,12 @@ def machine_name(profile: str) -> str:
     return "a generic server" if profile == DEFAULT_PROFILE else profile
 
 
+def machine_costs(profile: str, values: Mapping[str, object]) -> str:
+    """Name a profile with those of its ``values`` that are costs."""
+    costs = [f"{key} {value:g}" for key, value in values.items() if isinstance(value, int | float) and value]
+    return f"{profile}: {', '.join(costs) or 'no overhead'}"
+
+
 @contextmanager
 def renamed(labels: Mapping[str, str]) -> Iterator[None]:
     """Within this block, ``labels`` are the display names of their protocols."""

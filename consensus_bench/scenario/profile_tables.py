@@ -125,7 +125,7 @@ def _warn_of_implausible_disks(profile: Profile) -> None:
     for where, disk in _disks_with_percentiles(profile).items():
         at_site = f" at {where}" if where else ""
         for warning in implausible_times(disk):
-            warn_and_keep(Doubt(f"profile {profile.name}{at_site}: {warning}", "The fsync times are doubtful."))
+            warn_and_keep(Doubt(f"profile {profile.name}{at_site}: {warning}", "The fsync times are implausible."))
 
 
 def _rows_by_replica(profile: Profile, topology: Topology, replicas: Sequence[str]) -> list[tuple[str, str, Any]]:

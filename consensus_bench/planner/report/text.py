@@ -29,7 +29,7 @@ from consensus_bench.planner.systems.settings import SYSTEMS
 from consensus_bench.planner.timeouts import DEFAULTS, Timeouts, farthest_pair, timeouts_for
 from consensus_bench.report.document.blocks import Part, Table, Text, paragraphs
 from consensus_bench.report.document.terminal import print_part
-from consensus_bench.report.formatting import display_name, machine_name
+from consensus_bench.report.formatting import display_name, machine_costs, machine_name
 from consensus_bench.scenario.size_settings import size_text
 from consensus_bench.simulation.profiles import find_profile
 from consensus_bench.topology import Topology
@@ -82,8 +82,8 @@ def latency_section(plan: Plan) -> Part:
     if plan.validation:
         columns.append("simulated")
         machines = find_profile(plan.profile)
-        overhead = f"{machine_name(machines.name)}, with {machines.fsync_ms:g} ms per fsync"
-        text.append(f"Simulated: mean latency at {plan.rate:,g} ops/s on {overhead}.")
+        text.append(f"Simulated: mean latency at {plan.rate:,g} ops/s on {machine_name(machines.name)}.")
+        text.append(f"Profile {machine_costs(machines.name, msgspec.structs.asdict(machines))}.")
     columns += kinds
     failing = dict.fromkeys(family(each) for each in plan.rows if each.over_limit_ms)
     if failing and not plan.has_given_sites:

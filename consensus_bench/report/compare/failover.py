@@ -48,6 +48,7 @@ from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, method
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.estimates import exact
+from consensus_bench.report.formatting import display_names
 from consensus_bench.report.frames import Frame, split_by
 from consensus_bench.report.memo import remembered
 from consensus_bench.report.model import Row, Topic
@@ -55,6 +56,7 @@ from consensus_bench.report.notes import as_notes, condition
 from consensus_bench.report.ranking import verdict
 from consensus_bench.report.samples import MILESTONES, with_milestones
 from consensus_bench.report.topics.downtime_notes import (
+    NEARLY,
     average_notes,
     family_notes,
     medians_of,
@@ -120,7 +122,8 @@ def failover_topic(run: ComparisonFolder) -> Topic | None:
     further = [replace(as_ranked(row), is_quoted=True) for column, row in others if _is_further(run, column, row)]
     if ruled and point_different_ways([ruled[0], *at_sites]):
         at_sites = [replace(row, is_quoted=True) for row in at_sites]
-    average = [replace(row, reasons=surviving.reasons) for row in ruled[:1]]
+    spared = _without_election(run)  # their note gives the reason
+    average = [replace(row, reasons={} if spared else surviving.reasons) for row in ruled[:1]]
 
     rows = (*average, *at_sites, *further, *_failed_rows(run), *ruled[1:])
     topic = Topic(
@@ -267,15 +270,41 @@ def _notes(run: ComparisonFolder, topic: Topic) -> Iterator[str]:
     manifest = run.recorded
     medians = medians_of(surviving_row(topic))
     yield from average_notes(topic)
-    yield from family_notes(manifest, medians)
+    if not _without_election(run):
+        yield from family_notes(manifest, medians)
     yield from write_notes(timed_by_writes(run), manifest)
     yield from setting_notes(manifest, medians)
-    if manifest.crash and not has_surviving_sites(run):
-        where = "At every site" if manifest.scenario.route == "any" else "At the crashed site"
-        yield condition(f"{where}, the client timeout is {manifest.crash.client_timeout_ms / 1000:g} s.")
+    yield from _timeout_notes(run)
     yield from _deviations(run)
     stalls_ms = scorecard_column(run, _CONTENDED).to_dict()
     yield from as_notes([*failover_caveats(manifest, medians, stalls_ms), *imdea_caveats(manifest, medians)], "caveat")
+
+
+def _without_election(run: ComparisonFolder) -> list[str]:
+    """Return the leaderless protocols under which only the crashed site is down, until its clients time out."""
+    manifest = run.recorded
+    medians = {row.condition: medians_of(row) for row in _rows(run).values()}
+    if not manifest.crash or manifest.scenario.route == "any":
+        return []
+    least_ms = NEARLY * manifest.crash.client_timeout_ms
+    timed_out = [name for name, ms in medians.get(_AT_CRASH[0], {}).items() if least_ms <= ms < math.inf]
+    return [name for name in timed_out if name in manifest.leaderless and medians.get(MAIN, {}).get(name) == 0]
+
+
+def _timeout_notes(run: ComparisonFolder) -> Iterator[str]:
+    """State the client timeout, without which the crashed site's downtime looks like a property of the protocols."""
+    manifest = run.recorded
+    if not manifest.crash:
+        return
+    timeout = f"{manifest.crash.client_timeout_ms / 1000:g} s"
+    if names := _without_election(run):
+        are_equal = len({run.shares[site] for site in run.client_sites}) == 1
+        who = f"1 site in {len(run.client_sites)}" if are_equal else "the crashed site"
+        needs = "needs" if len(names) == 1 else "need"
+        yield condition(f"{display_names(names)} {needs} no election: {who} waits for the client timeout of {timeout}.")
+    else:
+        where = "At every site" if manifest.scenario.route == "any" else "At the crashed site"
+        yield condition(f"{where}, the client timeout is {timeout}.")
 
 
 def _deviations(run: ComparisonFolder) -> Sequence[str]:

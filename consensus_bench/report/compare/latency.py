@@ -22,6 +22,7 @@ from consensus_bench.report.notes import as_notes
 from consensus_bench.report.ranking import Verdict, verdict
 from consensus_bench.report.topics.availability import AVAILABILITY, availability_row
 from consensus_bench.report.topics.latency import (
+    CHOSEN,
     P99,
     closed_loop_rows,
     commit_row,
@@ -69,7 +70,7 @@ def printed_latency(run: ComparisonFolder) -> Topic:
     medians = [median_row(latency_runs(run))] if len(topic.deciding) > 1 else []
     parts = _parts(run, own, found)
     if _of_other_workloads(run) or _awaits_other_workloads(run):
-        own = replace(own, phrase="with your workload")
+        own = replace(own, phrase=f"with {CHOSEN}") if own.label == CHOSEN else own
         parts = tuple(replace(each, is_minor=True) for each in parts)
     rows = [
         replace(

@@ -21,6 +21,8 @@ class Headline(msgspec.Struct, frozen=True):
     metric: str
     text: str
     details: tuple[str, ...] = ()
+    further: tuple[str, ...] = ()
+    """The sentences that only ``--details`` and the reports have, such as the verdicts on pairs."""
 
 
 class Text(msgspec.Struct, frozen=True):

@@ -11,7 +11,6 @@ from consensus_bench.report.document.blocks import Headline
 from consensus_bench.report.document.table import (
     cell,
     doubt_clauses,
-    doubt_sentences,
     is_ranked,
     unsaid_doubts,
     with_unit,
@@ -25,6 +24,9 @@ _SPOKEN: Final = {0.0: "zero", math.inf: "unbounded"}
 _NAMED_VALUES: Final = 3
 """More values than these are quoted as a range."""
 _NAMED_ROWS: Final = 3
+_MOST_DETAILS: Final = 2
+_MOST_WORDS: Final = 30
+"""A longer quotation of a row is harder to read than the row."""
 NO_WINNER: Final = {
     "tie": "the protocols tie",
     "trade-off": "there is a trade-off",
@@ -80,7 +82,7 @@ def spoken(row: Row, protocol: str) -> str:
 
 
 def headline(topic: Topic) -> Headline:
-    """State the verdict with the values on which it rests, then its doubts and the rows in which it changes."""
+    """State the verdict with the values on which it rests, and the two sentences that qualify it most."""
     rows = topic.deciding_rows
     if not rows:
         first, *rest = _by_row(topic)
@@ -96,8 +98,16 @@ def headline(topic: Topic) -> Headline:
         first, *rest = _without_winner(topic, found, barred)
     said = unsaid_doubts(topic, barred)
     doubts = {why: names for why, names in unsaid_doubts(topic, rows).items() if names != said.get(why)}
-    changes = _outcomes(topic, _changed(topic), ("wins", "win"))
-    return Headline(topic.metric, first, (*rest, *doubt_sentences(doubts, topic.protocols), *_quoted(topic), *changes))
+    caveats = [_sentence("; ".join(doubt_clauses(doubts, topic.protocols)))] if doubts else []
+    quotes = [*_quoted(topic)]
+    changes = [*_outcomes(topic, _changed(topic), ("wins", "win"))]
+
+    short_quotes = [each for each in quotes if len(each.split()) <= _MOST_WORDS]
+    shown = [*caveats, *rest, *changes, *short_quotes][:_MOST_DETAILS]
+    sentences = [*rest, *caveats, *quotes, *changes]
+    further = [each for each in sentences if each not in shown]
+    pairs = () if found.winners else _pairs(rows, found)
+    return Headline(topic.metric, first, tuple(each for each in sentences if each in shown), (*further, *pairs))
 
 
 def _barred(rows: Sequence[Row], found: Verdict) -> list[Row]:
@@ -183,15 +193,14 @@ def _reason_of_losers(row: Row, winners: Sequence[str], losers: Sequence[str]) -
 
 
 def _without_winner(topic: Topic, found: Verdict, barred: Sequence[Row]) -> Iterator[str]:
-    """Quote the deciding rows, and give the doubts that have ``barred`` all or some of them from a ranking."""
+    """Quote the deciding rows, first one that has no winner either, and say why the ``barred`` ones are not ranked."""
     rows = topic.deciding_rows
     if found.kind == "trade-off":
         yield from _trade_off(_ranked(rows), found)
-        yield from _pairs(rows, found)
         return
 
     apart = barred if len(barred) < len(_firsts(rows)) else []
-    first, *others = _firsts(row for row in rows if row not in apart)
+    first, *others = sorted(_firsts(rows), key=lambda each: (bool(verdict([each.row]).winners), each.row in apart))
     if _has_order(found):
         yield _sentence(f"no protocol clearly beats all others: {_quote(first)}")
     elif found.kind == "tie":
@@ -200,9 +209,8 @@ def _without_winner(topic: Topic, found: Verdict, barred: Sequence[Row]) -> Iter
             yield f"{'Both' if len(found.front) == 2 else 'All'} {reason}."
     else:
         yield _sentence(f"{NO_WINNER[found.kind]}{'' if apart else _because(topic, barred)}: {_quote(first)}")
-    yield from (_sentence(_quote(each)) for each in others)
     yield from (_sentence(f"the {each.subject} is not ranked{_because(topic, [each.row])}") for each in _firsts(apart))
-    yield from _pairs(rows, found)
+    yield from (_sentence(_quote(each)) for each in others if each.row not in apart)
 
 
 def _has_order(found: Verdict) -> bool:

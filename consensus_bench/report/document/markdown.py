@@ -52,6 +52,7 @@ def _block(block: Block) -> list[str]:
     match block:
         case Headline():
             lines = [f"**{escaped(block.metric.capitalize())}.** {escaped(' '.join([block.text, *block.details]))}", ""]
+            lines += _paragraphs([" ".join(block.further)]) if block.further else []
         case Text(style="command"):
             lines = [*(f"    {line}" for line in block.text.splitlines()), ""]
         case Text():

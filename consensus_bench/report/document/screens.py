@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
-from consensus_bench.report.document.blocks import Block, Figure, Part, Table, walk
+from consensus_bench.report.document.blocks import Block, Figure, Part, Table, Text, walk
 from consensus_bench.report.document.headline import headline
 from consensus_bench.report.document.table import topic_table
 from consensus_bench.report.model import Topic
@@ -13,6 +13,12 @@ from consensus_bench.report.notes import Note, as_notes
 def topic_blocks(topic: Topic) -> list[Block]:
     """Return a topic's headline, its table and its notes."""
     return [headline(topic), topic_table(topic), *topic_notes(topic)]
+
+
+def further_verdicts(topic: Topic) -> list[Block]:
+    """Return what a topic's headline leaves to ``--details``."""
+    further = headline(topic).further
+    return [Text(f"{topic.metric.capitalize()}: {' '.join(further)}")] if further else []
 
 
 def topic_notes(topic: Topic) -> list[Note]:

@@ -26,7 +26,7 @@ _SEPARATORS: Final = {"list": " / ", "count": " of ", "change": " → ", "range"
 def topic_table(topic: Topic) -> Table:
     """The heading names the measures and the unit of the first row. Rows with others name their own."""
     protocols = topic.protocols
-    usual = topic.rows[0].measures
+    usual = headed(topic)
     said = doubts(topic.deciding_rows)
     lines: list[list[str]] = []
     best: set[tuple[int, int, int]] = set()
@@ -209,10 +209,17 @@ def _names(measures: Iterable[Measure]) -> str:
     return " / ".join(measure.name for measure in measures)
 
 
+def headed(topic: Topic) -> tuple[Measure, ...]:
+    """Return the first row's measures. Over seconds and milliseconds, a heading has no unit, and each cell its own."""
+    first = topic.rows[0]
+    if _unit(first.measures) == "s" and any(_unit(row.measures) == "ms" for row in topic.rows):
+        return tuple(replace(measure, unit="") for measure in first.measures)
+    return first.measures
+
+
 def heading(topic: Topic) -> str:
     """Name what a table shows, with the measures and the unit of its first row."""
-    first = topic.rows[0]
-    measures = first.measures[:1] if first.form == "count" else first.measures  # both count the same things
+    measures = headed(topic)[:1] if topic.rows[0].form == "count" else headed(topic)  # both count the same things
     statistics = ", ".join(filter(None, [_names(measures), _unit(measures)]))
     return f"{topic.heading} ({statistics})" if topic.heading and statistics else topic.heading or statistics
 

@@ -43,7 +43,7 @@ def _data(topic: Topic) -> dict[str, Any]:
         "where": dict(rows[0].where),
         "kind": found.kind,
         **cited,
-        "text": " ".join([said.text, *said.details]),
+        "text": " ".join([said.text, *said.details, *said.further]),
         "causes": [text for row in rows for text in _causes(row)],
         "exceptions": [*_exceptions(topic)],
         "caveats": [note for note in notes_among(topic.notes) if note.kind == "caveat"],

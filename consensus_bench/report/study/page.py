@@ -12,7 +12,7 @@ from consensus_bench.report.common.drawing.style import drawing, save
 from consensus_bench.report.common.pages.write import write_run_report
 from consensus_bench.report.common.setup.settings import preamble
 from consensus_bench.report.document.blocks import Block, Figure, Fold, Part, Table, Text, method, paragraphs
-from consensus_bench.report.document.screens import legend
+from consensus_bench.report.document.screens import further_verdicts, legend
 from consensus_bench.report.document.terminal import print_document
 from consensus_bench.report.formatting import display_name
 from consensus_bench.report.notes import as_notes, notes_among
@@ -158,4 +158,6 @@ def print_study(folder: Path, console: Console) -> None:
     """Print every score at every combination, and how to read the results in Python."""
     study = read_study(folder)
     tables = [*_each_combination(study), *_site_tables(study), *_score_tables(study, [*study.scored.values()])]
-    print_document([*tables, Text(f'pandas.read_parquet("{folder / RESULTS}") has every run.')], console)
+    topics = [each.topic for each in study.combinations.values()]
+    further = further_verdicts(topics[0]) if len(topics) == 1 else []
+    print_document([*further, *tables, Text(f'pandas.read_parquet("{folder / RESULTS}") has every run.')], console)

@@ -9,6 +9,7 @@ from consensus_bench.report.document.table import (
     DOUBT_MARK,
     cell,
     detail_lines,
+    headed,
     heading,
     is_ranked,
     leads,
@@ -30,7 +31,7 @@ def verdict_table(keys: Sequence[str], topics: Mapping[Labels, Topic], protocols
     The first lines all have the measures of the caption. A first row with other measures moves to a line of its own.
     """
     first = next(iter(topics.values()))
-    usual = first.rows[0].measures
+    usual = headed(first)
     blank = [""] * (len(keys) - 1)
     lines: list[list[str]] = []
     best: set[tuple[int, int, int]] = set()
@@ -55,7 +56,7 @@ def verdict_table(keys: Sequence[str], topics: Mapping[Labels, Topic], protocols
     if not any(line[-1] for line in lines):
         columns, lines = columns[:-1], [line[:-1] for line in lines]
     has_doubts = any(text.endswith(DOUBT_MARK) for line in lines for text in line[len(keys) :])
-    footnote = f"{DOUBT_MARK} The notes say why this value is in doubt." if has_doubts else ""
+    footnote = f"{DOUBT_MARK} The notes say why this value may mislead." if has_doubts else ""
     return Table(_caption(topics), columns, lines, len(keys), footnote=footnote, best=frozenset(best), pairs=True)
 
 

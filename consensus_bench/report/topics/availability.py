@@ -166,7 +166,7 @@ def _counts(runs: LatencyRuns) -> Iterator[Row]:
     changes = "most leader changes" if any(runs.seeds(name) > 1 for name in runs.protocols) else "leader changes"
     rows = (
         ("failed", FAILED_PER_RUN, {name: failed_per_run(runs, name) for name in runs.protocols}),
-        ("given_up", "abandoned operations", {name: runs.total(name, "given_up") for name in runs.protocols}),
+        ("given_up", "abandoned requests", {name: runs.total(name, "given_up") for name in runs.protocols}),
         ("leader_changes", changes, {name: runs.most(name, "leader_changes") for name in runs.protocols}),
     )
     for key, label, counts in rows:

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.folder.typed_manifest import Manifest, RecordedWorkload
 from consensus_bench.measure.metrics.by_kind import prefixed
 from consensus_bench.measure.metrics.latency import rounded
 from consensus_bench.report.common.outcomes.caveats import FULL_AVAILABILITY
@@ -18,9 +18,11 @@ from consensus_bench.report.topics.availability import availability_row, is_degr
 from consensus_bench.report.topics.latency_doubts import TOO_SHORT, latency_doubts, widened
 from consensus_bench.report.topics.latency_runs import LatencyRuns
 from consensus_bench.report.topics.pairs import pairs_of
+from consensus_bench.scenario.scenario import Scenario
 
 OWN: Final = "execute"
 """The condition of the scenario's own workload. As in ``scores``, it has the files' name for the response time."""
+CHOSEN: Final = "your workload"
 COMMIT: Final = "commit"
 PRAISE: Final = ("is fastest", "are fastest")
 MIN_SAMPLES: Final = {"p90_ms": 100, "p99_ms": 1_000, "p999_ms": 10_000}
@@ -32,6 +34,7 @@ MEDIAN: Final = replace(MEAN, key="p50_ms", name="median", better="")
 _PERCENTILES: Final = (MEDIAN, replace(MEDIAN, key="p90_ms", name="p90"), replace(MEDIAN, key="p999_ms", name="p99.9"))
 _ACHIEVED: Final = Measure(key="throughput_ops", name="", number=rounded, unit="ops/s")
 _STALENESS: Final = replace(P99, key="staleness_p99_ms", better="")
+_CHOICES: Final = ("keys", "conflict", "reads", "swaps", "size")
 
 
 def latency_topic(runs: LatencyRuns) -> Topic:
@@ -136,7 +139,15 @@ def own_names(manifest: Manifest) -> tuple[str, str]:
     label = _workload_label(manifest)
     phrase = f"{'for' if label in ('reads', 'writes') else 'with'} {label}"
     modes = {*read_modes(manifest).values()}
-    return "your workload", f"{phrase} {modes.pop()}" if len(modes) == 1 else phrase
+    name = label if _is_default(manifest.workload) else CHOSEN
+    return name, f"{phrase} {modes.pop()}" if len(modes) == 1 else phrase
+
+
+def _is_default(workload: RecordedWorkload) -> bool:
+    """Whether the user chose nothing about the requests, except perhaps how many there are."""
+    default = Scenario().workload
+    has_plain_keys = workload.keys_per_command == 1 and workload.locality is None
+    return has_plain_keys and all(getattr(workload, name) == getattr(default, name) for name in _CHOICES)
 
 
 def marked_tail(tail: Estimate, operations: float) -> Estimate:

@@ -21,7 +21,7 @@ RESPONDS_EARLY: Final = Doubt("responses come before a quorum has the write", hi
 STALE_READS: Final = Doubt("reads may be stale, unlike a rival's", 0.0, math.inf)
 TOO_SHORT: Final = Doubt("the run was too short", 0.0, math.inf)
 TOO_FEW: Final = Doubt("too few operations were measured", 0.0, math.inf)
-UNANSWERED: Final = Doubt("some operations got no response", high=math.inf)
+UNANSWERED: Final = Doubt("some requests failed", high=math.inf)
 OWN_OVERLOAD: Final = Doubt("the closed loop causes an overload", low=0.0)
 PARTLY_GROWING: Final = Doubt("some latencies grow with the run", high=math.inf)
 OTHER_USERS: Final = Doubt("the fault left other users than under a rival", 0.0, math.inf)

@@ -51,8 +51,10 @@ def test_the_default_output_fits_a_terminal() -> None:
     lines = out.getvalue().splitlines()
     assert len(lines) + len(["Report", "Next"]) <= 38 and max(map(len, lines)) <= 80
     assert sum("no leader" in line for line in lines) == 1
-    reasons = ("due to the trip to the leader", "delay each other", "which elect a leader")
+    reasons = ("due to the trip to the leader", "delay each other", "needs no election")
     assert [reason for reason in reasons if reason not in " ".join(out.getvalue().split())] == []
+    assert re.findall(r"(\d) site in (\d) .* timeout of (\d) s", out.getvalue()) == [("1", "5", "3")]
+    assert "your workload" not in out.getvalue()
     before_the_answer = out.getvalue().partition("LATENCY")[0]
     assert [name for name in ("m5-large", "aws-2025-net", "loop") if name in before_the_answer] == []
 

@@ -3,7 +3,7 @@
 import math
 
 import pytest
-from example_topics import DOWNTIME, MEAN, near, part, row, topic
+from example_topics import DOWNTIME, MEAN, P99, near, part, row, topic
 from msgspec.structs import replace
 
 from consensus_bench.report.document.headline import headline
@@ -13,7 +13,7 @@ STUCK = near(90).doubted("the load is not sustained", high=math.inf)
 
 def said(*rows, **fields):
     found = headline(topic(*rows, **fields))
-    return " ".join([found.text, *found.details])
+    return " ".join([found.text, *found.details, *found.further])
 
 
 @pytest.mark.parametrize(
@@ -49,7 +49,7 @@ def said(*rows, **fields):
         (
             {"a": (STUCK, STUCK), "b": (120, 200), "c": (160, 300)},
             "No protocol clearly beats all others: the mean is 90 ms for a, 120 ms for b and 160 ms for c. "
-            "b beats c. Under a, the load is not sustained.",
+            "Under a, the load is not sustained. b beats c.",
         ),
         (
             {"a": (100, 200), "b": (130, 260), "c": (near(160, 0.5), near(320, 0.5))},
@@ -62,6 +62,30 @@ def said(*rows, **fields):
 )
 def test_each_kind_of_verdict_quotes_the_same_measure_of_every_protocol(cells, expected):
     assert said(row(**cells)) == expected
+
+
+def test_verdicts_on_pairs_are_left_to_the_details():
+    found = headline(topic(row(a=(100, 200), b=(130, 260), c=(near(160, 0.5), near(320, 0.5)))))
+    assert (len(found.details), len(found.further)) == (0, 1)
+
+
+def test_two_sentences_follow_a_verdict_and_the_doubts_are_among_them():
+    quoted = [replace(row(label, a=(1, 2), b=(3, 4), c=(5, 6)), is_quoted=True) for label in "xyz"]
+    slow = near(120).doubted("the timeout lengthens it", low=0)
+    found = headline(topic(row(a=(STUCK, STUCK), b=(slow, slow), c=(160, 300)), *quoted))
+    assert len(found.details) == 2
+    assert [why in found.details[0] for why in (STUCK.doubt, slow.doubt)] == [True, True]
+
+
+@pytest.mark.parametrize("order", [(0, 1), (1, 0)])
+def test_a_verdict_without_a_winner_quotes_a_row_without_one(order):
+    time, rise = ((replace(measure, paired="sign"),) for measure in (MEAN, P99))
+    rows = [
+        row("x", time, a=(100,), b=(300,), c=(400,)),
+        row("y", rise, a=(near(900, 0.5),), b=(700,), c=(near(950, 0.5),)),
+    ]
+    found = headline(topic(*(rows[at] for at in order), deciding=(0, 1)))
+    assert ("900" in found.text, "100" in found.text) == (True, False)
 
 
 def test_a_slower_third_protocol_leaves_a_trade_off_as_it_is():
