@@ -81,7 +81,7 @@ def test_two_sentences_follow_a_verdict_and_the_doubts_are_among_them():
 def test_a_verdict_without_a_winner_quotes_a_row_without_one(order):
     time, rise = ((replace(measure, paired="sign"),) for measure in (MEAN, P99))
     rows = [
-        row("x", time, a=(100,), b=(300,), c=(400,)),
+        row("x", time, a=(100,), b=(300,), c=(300,)),
         row("y", rise, a=(near(900, 0.5),), b=(700,), c=(near(950, 0.5),)),
     ]
     found = headline(topic(*(rows[at] for at in order), deciding=(0, 1)))
