@@ -101,3 +101,14 @@ def test_no_client_waits_for_its_timeout_during_a_rolling_upgrade(protocol, chan
     assert table.latency_ns.max() < 500e6  # the timeout is 10 s
     if setup.preferred_leaders:
         assert result.numbers.elections[-1][1] == setup.preferred_leaders[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", LEADER_BASED)
+def test_the_latency_afterwards_is_that_under_a_leader_that_took_over_late(protocol):
+    """Paris has slow links, and hands over once London has repaired its disk."""
+    cluster = {"sites": "Frankfurt,London,Paris", "leader": "Paris", **EXACT, "workload": {"think_ms": 80}}
+    faults = {"faults": ["crash:London@3+8,disk=lose"], "background": ["slow-link:Paris,delay=30ms"]}
+    setup, impact = impact_of(**cluster, **faults, protocols=protocol, client_timeout_ms=500)
+    assert impact.new_leader in (0, 1)
+    assert impact.outages[setup.sites[impact.new_leader]].after_ms == pytest.approx(rtt_ms(setup, 0, 1))
