@@ -20,6 +20,8 @@ EXEMPTIONS: Final = (
     Exemption("Heals", r"^(mean|p\d+)\w* is", r"ran out of retries", "the screen says why there is none"),
     Exemption("Heals", r"^(detect|elect)_", r"", "a short fault can end before anybody suspects it"),
     Exemption("Heals", r"^longest_wait", r"[Ff]ailed requests|without a response", "a failed request never gets one"),
+    Exemption("Heals", r"is infinite: [\d.]+ load ", r"", "a sweep of the load goes beyond the maximum on purpose"),
+    Exemption("Heals", r"^recovered_", r"lossy-link.*Outages repeat", "the loss goes on, and the screen says so"),
     Exemption("Fair", "", r"--leader none", "each protocol elects its own leader"),
 )
 

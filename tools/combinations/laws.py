@@ -30,7 +30,8 @@ _STOPS: Final = ("crash", "torn-crash", "pause", "failing-fsync", "stalling-disk
 _OUTAGES: Final = ("average_downtime_p50_ms", "downtime_p50_ms", "site_outage_ms", "outage_ms")
 _TIMES: Final = (*_OUTAGES, "catch_up_p50_ms", "catch_up_ms")
 _OVERLOAD: Final = re.compile(r"overload|not keep up|saturat|falls? behind")
-_ADVICE: Final = re.compile(r"[^.]*?\b(?:[Aa]dd|[Uu]se|[Tt]ry) (--[a-z-]+ [\w.=-]*\w(?: --[a-z-]+ [\w.=-]*\w)*)")
+_FLAG_WITH_VALUE: Final = r"--[a-z-]+ (?!(?:for|to|or|and|if|with)\b)[\w.=-]*\w"
+_ADVICE: Final = re.compile(rf"[^.]*?\b(?:[Aa]dd|[Uu]se|[Tt]ry) ({_FLAG_WITH_VALUE}(?: {_FLAG_WITH_VALUE})*)")
 _LEADER_ROLES: Final = re.compile(r"leader|follower")
 
 

@@ -118,7 +118,7 @@ def _observe(arguments: list[str], folder: Path) -> None:
     facts = Facts()
 
     def judge_and_write(topics: Sequence[Topic], file: Path) -> None:
-        facts.contradictions += [found for topic in topics for found in contradictions(topic)]
+        facts.contradictions += [found for topic in topics if topic.deciding for found in contradictions(topic)]
         facts.winners = [sorted(verdict(topic.deciding_rows).winners) for topic in topics if topic.deciding]
         write_tidy(topics, file)
 
