@@ -51,7 +51,7 @@ def test_a_tail_on_which_the_seeds_disagree_is_marked(tmp_path):
         rows.loc[rows["protocol"].eq("epaxos") & rows["seed"].eq(2), ["p99_ms", "sites_p99_ms"]] *= 2
 
     run = known.write(tmp_path, (known.summary,), with_one_slow_seed)
-    assert lines(run)["your workload"] == ["213 / 266", "113 / ~166"]
+    assert lines(run)["2 % on the hot key"] == ["213 / 266", "113 / ~166"]
 
 
 def test_a_custom_metric_is_shaded_with_the_faults_of_its_seed(comparison, monkeypatch):

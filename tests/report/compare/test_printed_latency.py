@@ -16,7 +16,7 @@ WITH_CAUSES = (known.summary, known.workloads, known.causes)
 
 def test_each_line_has_its_values_and_the_parts_add_up(tmp_path):
     assert lines(known.write(tmp_path, WITH_CAUSES)) == {
-        "your workload": ["213 / 266", "113 / 166"],
+        "2 % on the hot key": ["213 / 266", "113 / 166"],
         "commit only": ["206 / 259", "106 / 159"],
         "mean: trip to leader": ["110", "0"],
         "quorum": ["83", "89"],

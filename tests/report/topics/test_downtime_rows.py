@@ -44,7 +44,7 @@ def test_each_protocol_with_enough_trials_has_a_p95():
     assert scores["downtime_p95_ms"] == pytest.approx({"a": 5700, "b": nan}, nan_ok=True)
 
 
-@pytest.mark.parametrize(("slow", "cell"), [(6, "~6.0 / 6.0"), (20, "6.0 / 6.0")])
+@pytest.mark.parametrize(("slow", "cell"), [(6, "~6.0 / 6.0 s"), (20, "6.0 / 6.0 s")])
 def test_a_median_is_marked_if_its_interval_spans_both_outcomes(slow, cell):
     assert cells(topic_of(crashes("raft", [900, 1200, 1400, 1500, 1900] + [6000] * slow)))["surviving sites"] == [cell]
 
@@ -83,7 +83,7 @@ def test_a_heading_names_a_count_once():
 def test_a_late_campaign_is_not_blamed_on_the_detection():
     late = crashes("raft", [1800] * 3, **ELECTION, election_start_ms=1400)
     topic = topic_of(crashes("multi-paxos", [1800] * 3, **ELECTION, election_start_ms=1200), late)
-    assert cells(topic)["until election starts"] == ["1.2", "1.4"]
+    assert cells(topic)["until election starts"] == ["1.2 s", "1.4 s"]
     assert "detect" not in str(verdict_of(topic))
 
 

@@ -110,7 +110,7 @@ def test_a_backlog_has_no_finite_downtime_and_makes_the_average_a_lower_bound():
     stormed = crashes("a", [190] * 3, end_state="backlogged", served_ops=364, offered_ops=440, **columns)
     scores = scores_of(stormed)
     assert [scores[f"{name}_p50_ms"]["a"] for name in ("downtime", "total_downtime")] == [inf, inf]
-    assert cells(topic_of(stormed))["the average user"] == ["≥ 17 / ≥ 17"]
+    assert cells(topic_of(stormed))["the average user"] == ["≥ 17 / ≥ 17 s"]
 
 
 @pytest.mark.parametrize(("state", "is_shown"), [("unstable", True), ("recovered", False)])
