@@ -16,12 +16,21 @@ class Exemption(NamedTuple):
 
 
 EXEMPTIONS: Final = (
-    Exemption("Heals", "", r"not keep up|overload|saturate", "the screen says that the load is too high"),
+    Exemption(
+        "Heals", "", r"not keep up|overload|saturate|backlog keeps growing", "the screen says that the load is too high"
+    ),
     Exemption("Heals", r"^(mean|p\d+)\w* is", r"ran out of retries", "the screen says why there is none"),
     Exemption("Heals", r"^(detect|elect)_", r"", "a short fault can end before anybody suspects it"),
     Exemption("Heals", r"^longest_wait", r"[Ff]ailed requests|without a response", "a failed request never gets one"),
     Exemption("Heals", r"is infinite: [\d.]+ load ", r"", "a sweep of the load goes beyond the maximum on purpose"),
     Exemption("Heals", r"^recovered_", r"lossy-link.*Outages repeat", "the loss goes on, and the screen says so"),
+    Exemption(
+        "Heals", "", r"the run ends during lossy-link", "TCP cannot carry the load, and the screen names the loss"
+    ),
+    Exemption("Rerun", "no measured operation has completed", r"within 1 s is 0.0 %", "there is nothing to show"),
+    Exemption(
+        "Rerun", "too slow", r"before the fault, the load saturates", "an overload is replayed without the engine"
+    ),
     Exemption("Fair", "", r"--leader none", "each protocol elects its own leader"),
 )
 

@@ -7,6 +7,7 @@ import json
 import math
 import re
 import shlex
+import signal
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -52,7 +53,7 @@ class Law(NamedTuple):
 def _failures(step: str, outcome: forked.Outcome) -> Iterator[str]:
     """Yield an alarm if a step did not come to an answer."""
     last_line = "".join(outcome.err.strip().splitlines()[-1:])[:300]
-    if outcome.status == forked.CAPPED:
+    if outcome.status == forked.CAPPED or f"exited with status {-signal.SIGXCPU}" in outcome.err:
         yield f"{step} is too slow: it needs over {CAP_S} CPU seconds"
     elif outcome.status == 2:
         yield f"{step} is refused: {last_line}"
@@ -126,7 +127,8 @@ def fair(run: Run, _: Runner) -> Iterator[str]:
     for row in run.table("faults"):
         trials[row["seed"], row["fault"] if run.command.name == "failover" else ""].append(row)
 
-    follows_leader = _LEADER_ROLES.search(" ".join(run.command.values("--fault") + run.command.values("--background")))
+    faults = " ".join(run.command.values("--fault") + run.command.values("--background"))
+    follows_leader = _LEADER_ROLES.search(faults) or run.command.value("--nemesis")
     for rows in trials.values():
         first_ms = min((float(row["start_ms"]) for row in rows if float(row["start_ms"])), default=0)
         targets: dict[tuple[str, str], dict[str, list[str]]] = defaultdict(lambda: defaultdict(list))
