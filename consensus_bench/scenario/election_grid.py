@@ -13,6 +13,7 @@ from consensus_bench.scenario.study_grid import Point
 from consensus_bench.topology.closed_forms import Roles
 
 ELECTION_PROTOCOLS: Final = ("raft", "multi-paxos")
+_OF_THE_STUDY: Final = ("runs", "protocol")
 
 
 def elections_at(data: Mapping[str, Any], point: Point) -> list[tuple[str, Elections, Prepared]]:
@@ -28,7 +29,7 @@ def elections_at(data: Mapping[str, Any], point: Point) -> list[tuple[str, Elect
     varied = {}
     for key, value in [*given.items(), *point.items()]:
         protocol, dot, option = key.rpartition(".")
-        setting = None if key in (*others, "runs", "protocol") else Elections.setting(key)
+        setting = None if key in (*others, *_OF_THE_STUDY) else Elections.setting(key)
         if dot and protocol in protocols:
             per_protocol[protocol] = {**per_protocol.get(protocol, {}), option: value}
         elif setting and setting.fixed and key in point:
@@ -38,7 +39,7 @@ def elections_at(data: Mapping[str, Any], point: Point) -> list[tuple[str, Elect
         elif setting or key in option_names:
             common[setting.key if setting else key] = value
         else:
-            settable = [each.name for each in Elections.offered() if not each.fixed]
+            settable = [each.name for each in Elections.offered() if not each.fixed and each.name not in _OF_THE_STUDY]
             raise ConfigError(f"'{key}' is not a setting of elections{did_you_mean(key, settable)}")
     per_protocol = recorded_options(entries, {**per_protocol, "*": common}, data.get("defaults", {}))
     seeds = make_scenario({key: data[key] for key in ("seed", "seeds") if key in data}).seeds
