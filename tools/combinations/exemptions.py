@@ -19,7 +19,12 @@ EXEMPTIONS: Final = (
     Exemption(
         "Heals", "", r"not keep up|overload|saturate|backlog keeps growing", "the screen says that the load is too high"
     ),
-    Exemption("Heals", r"^(mean|p\d+)\w* is", r"ran out of retries", "the screen says why there is none"),
+    Exemption(
+        "Heals",
+        r"^(private_|read_|write_)?(mean|p\d+)\w* is",
+        r"ran out of retries",
+        "the screen says why there is none",
+    ),
     Exemption("Heals", r"^(detect|elect)_", r"", "a short fault can end before anybody suspects it"),
     Exemption("Heals", r"^longest_wait", r"[Ff]ailed requests|without a response", "a failed request never gets one"),
     Exemption("Heals", r"is infinite: [\d.]+ load ", r"", "a sweep of the load goes beyond the maximum on purpose"),
