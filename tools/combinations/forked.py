@@ -63,8 +63,10 @@ def run(action: Callable[[], object], cap_s: int) -> Outcome:
 
         _, ended, usage = os.wait4(child, 0)
         status = os.waitstatus_to_exitcode(ended)
-        status = CAPPED if status == -signal.SIGXCPU else status
-        return Outcome(status, out.read_text("utf-8"), err.read_text("utf-8"), usage.ru_utime + usage.ru_stime)
+        errors = err.read_text("utf-8")
+        if status == -signal.SIGXCPU or f"exited with status {-signal.SIGXCPU}" in errors:  # or a child of its own
+            status = CAPPED
+        return Outcome(status, out.read_text("utf-8"), errors, usage.ru_utime + usage.ru_stime)
 
 
 def _run_as_child(action: Callable[[], object], cap_s: int, out: Path, err: Path) -> NoReturn:

@@ -7,7 +7,6 @@ import json
 import math
 import re
 import shlex
-import signal
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -31,7 +30,7 @@ _STOPS: Final = ("crash", "torn-crash", "pause", "failing-fsync", "stalling-disk
 _OUTAGES: Final = ("average_downtime_p50_ms", "downtime_p50_ms", "site_outage_ms", "outage_ms")
 _TIMES: Final = (*_OUTAGES, "catch_up_p50_ms", "catch_up_ms")
 _OVERLOAD: Final = re.compile(r"overload|not keep up|saturat|falls? behind")
-_FLAG_WITH_VALUE: Final = r"--[a-z-]+ (?!(?:for|to|or|and|if|with)\b)[\w.=-]*\w"
+_FLAG_WITH_VALUE: Final = r"--[a-z-]+ (?!(?:for|to|or|and|if|with)\b)[\w.:=-]*\w"
 _ADVICE: Final = re.compile(rf"[^.]*?\b(?:[Aa]dd|[Uu]se|[Tt]ry) ({_FLAG_WITH_VALUE}(?: {_FLAG_WITH_VALUE})*)")
 _LEADER_ROLES: Final = re.compile(r"leader|follower")
 
@@ -53,7 +52,7 @@ class Law(NamedTuple):
 def _failures(step: str, outcome: forked.Outcome) -> Iterator[str]:
     """Yield an alarm if a step did not come to an answer."""
     last_line = "".join(outcome.err.strip().splitlines()[-1:])[:300]
-    if outcome.status == forked.CAPPED or f"exited with status {-signal.SIGXCPU}" in outcome.err:
+    if outcome.status == forked.CAPPED:
         yield f"{step} is too slow: it needs over {CAP_S} CPU seconds"
     elif outcome.status == 2:
         yield f"{step} is refused: {last_line}"
@@ -172,7 +171,8 @@ def _has_recovered(run: Run) -> bool:
     is_steady = {*_lasting_kinds(run)} <= {*_STOPS, "slow-link", "hand-over"} and not run.command.value("--nemesis")
     if not (has_faults and is_steady and is_viewable(run.command) and _must_heal(run)):
         return False
-    return not any(math.isinf(value) for score, value in run.scores.items() if score.measure in _TIMES)
+    times = [row for row in run.table("results") if row["measure"] in _TIMES]
+    return not any(row["value"] == "inf" or "≥" in row.get("doubt", "") for row in times)
 
 
 def _exceeds(first: float, second: float, slack: float, share: float) -> bool:
