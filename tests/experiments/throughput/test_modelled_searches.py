@@ -113,6 +113,16 @@ def test_nobody_keeps_up_behind_a_full_link_although_the_lag_shows_later(link):
     assert 1750 < Findings(search, with_narrow_link).keep_up_ops < 2000
 
 
+def test_the_load_that_fills_a_link_follows_from_a_lower_one():
+    def with_narrow_link(run):
+        result = Model(lag_ops=2400)(run)
+        usage = [replace(each, link=run.level / 2200, for_quorum={"link": 0}) for each in result.numbers.usage]
+        return replace(result, numbers=replace(result.numbers, usage=usage))
+
+    [search] = searches(prepare(make_throughput(ROUND | {"load_rates": []})))
+    assert Findings(search, with_narrow_link).keep_up_ops == pytest.approx(0.95 * 2200)
+
+
 @pytest.mark.usefixtures("unedited_checkout")
 @pytest.mark.parametrize("faults", [[], ["crash:A@0"]])
 def test_the_command_averages_its_seeds_and_sweeps_the_given_loads(faults, monkeypatch, tmp_path):
