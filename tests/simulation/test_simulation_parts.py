@@ -18,6 +18,7 @@ from consensus_bench.simulation.faults.times import parse_ns, time_text
 from consensus_bench.simulation.workload import Workload, operations, with_locality
 from consensus_bench.simulation.workload_trace import ROW, WorkloadTrace
 from consensus_bench.simulation.world import World
+from consensus_bench.simulation.world_state import NO_TIMEOUT_MS
 
 MS = 1_000_000
 FIVE = {"sites": "A:2,B,C,D"}
@@ -57,6 +58,14 @@ def test_the_cause_of_an_outage_at_the_end(changes, cause):
     diagnosis = after_a_run(**changes).diagnosis
     assert cause in diagnosis.cause
     assert diagnosis.lost_groups == ("groups" in cause)
+
+
+def test_clients_that_never_retry_are_not_said_to_wait_for_a_timeout():
+    changes = {"fault": "pause:B@0.5", "client_sites": "B"}
+    world = World(replace(plan(setup_with(**changes))[0].settings, drain_s=0, client_timeout_ms=NO_TIMEOUT_MS))
+    world.run()
+    world.close()
+    assert world.diagnosis.cause == "the run ends during pause on B"
 
 
 @pytest.mark.parametrize(

@@ -112,3 +112,13 @@ def test_the_latency_afterwards_is_that_under_a_leader_that_took_over_late(proto
     setup, impact = impact_of(**cluster, **faults, protocols=protocol, client_timeout_ms=500)
     assert impact.new_leader in (0, 1)
     assert impact.outages[setup.sites[impact.new_leader]].after_ms == pytest.approx(rtt_ms(setup, 0, 1))
+
+
+@pytest.mark.slow
+def test_requests_in_flight_at_the_end_of_a_probe_trial_are_no_outage():
+    """With this seed, three requests of Virginia follow a lull, within a round trip of the end."""
+    cluster = {"sites": "Virginia,Dublin,Tokyo", "protocols": "raft-etcd", "preferred_leaders": "Dublin,Virginia"}
+    runs = crash_runs(prepare(make_scenario(cluster | {"seeds": 1})))
+    [trial] = [run for run in runs if run.seed == 11 and run.row == "failover_other_sites_ms"]
+    [(start_ns, end_ns)] = run_trial(trial).impact.down_ns["us-east-1"]
+    assert 1e9 < end_ns - start_ns < 2.5e9
