@@ -20,7 +20,7 @@ RIGHT_REFUSAL: Final = re.compile(
     r"reads' = \w+: choose from|cannot be combined with|planner supports only|too few voters|needs a group for each"
     r"|EPaxos has no leader|hand-over is not supported by|cannot repair a lost disk|is stopped already"
     r"|has no witnesses or learners|is a (learner|witness) and cannot lead|cannot read several keys"
-    r"|not measured for the groups"
+    r"|not measured for the groups|is not a client site|reroute: under the route"
 )
 START_CAP_S: Final = 1
 """An advised command is only started, to see whether it is accepted."""

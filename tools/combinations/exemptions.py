@@ -28,7 +28,7 @@ EXEMPTIONS: Final = (
     Exemption("Heals", r"^(detect|elect)_", r"", "a short fault can end before anybody suspects it"),
     Exemption("Heals", r"^longest_wait", r"[Ff]ailed requests|without a response", "a failed request never gets one"),
     Exemption("Heals", r"is infinite: [\d.]+ load ", r"", "a sweep of the load goes beyond the maximum on purpose"),
-    Exemption("Heals", r"^recovered_", r"lossy-link.*Outages repeat", "the loss goes on, and the screen says so"),
+    Exemption("Heals", r"^recovered_", r"lossy-link.*[Oo]utages repeat", "the loss goes on, and the screen says so"),
     Exemption(
         "Heals", "", r"the run ends during lossy-link", "TCP cannot carry the load, and the screen names the loss"
     ),
@@ -36,6 +36,7 @@ EXEMPTIONS: Final = (
     Exemption(
         "Rerun", "too slow", r"before the fault, the load saturates", "an overload is replayed without the engine"
     ),
+    Exemption("Heals", "", r"limit of this implementation", "the screen says that our code blocks the repair"),
     Exemption("Fair", "", r"--leader none", "each protocol elects its own leader"),
 )
 

@@ -49,8 +49,9 @@ def broken_laws(trial, outcome):
         timed = requests.of_kind("write") if by_writes else requests
         downtime_ms = outage.write_downtime_ms if by_writes else outage.downtime_ms
         last_ns = max(window.end_ns, int(requests.answered_ns.max(initial=0)))
+        first_ns = min([seen.fault_ns, *(start for start, _ in impact.down_ns[row.site])])  # it may be down already
         laws = {
-            **_of_times(row, outage, downtime_ms, deadline_ns(timed, seen) / MS, (last_ns - seen.fault_ns) / MS),
+            **_of_times(row, outage, downtime_ms, deadline_ns(timed, seen) / MS, (last_ns - first_ns) / MS),
             **_of_late_requests(timed.by_arrival(), seen, downtime_ms),
             **_of_the_end(outage, requests, seen, row.site in impact.repeating, impact.had_backlog),
         }
