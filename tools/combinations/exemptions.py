@@ -17,7 +17,10 @@ class Exemption(NamedTuple):
 
 EXEMPTIONS: Final = (
     Exemption(
-        "Heals", "", r"not keep up|overload|saturate|backlog keeps growing", "the screen says that the load is too high"
+        "Heals",
+        "",
+        r"not keep up|overload|saturate|backlog keeps growing|grows with the run",
+        "the screen says that the load is too high",
     ),
     Exemption(
         "Heals",
