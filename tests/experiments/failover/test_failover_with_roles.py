@@ -122,3 +122,14 @@ def test_requests_in_flight_at_the_end_of_a_probe_trial_are_no_outage():
     [trial] = [run for run in runs if run.seed == 11 and run.row == "failover_other_sites_ms"]
     [(start_ns, end_ns)] = run_trial(trial).impact.down_ns["us-east-1"]
     assert 1e9 < end_ns - start_ns < 2.5e9
+
+
+@pytest.mark.slow
+def test_a_probe_trial_goes_on_after_a_late_response_and_a_lull():
+    """With this seed, Dublin sends nothing between 6.1 s and the recovery of all sites at 7.4 s."""
+    cluster = {"sites": "Virginia,Oregon,Dublin,Frankfurt,Tokyo,Mumbai,Sydney", "protocols": "raft", "seeds": 1}
+    slow = {"profile": {"receive_us": 1000, "execute_us": 2000, "fsync_ms": 10}, "workload": {"rate": 30}}
+    timers = {"options": {"*": {"election_timeout_ms": [3000, 6000], "heartbeat_ms": 300}}}
+    runs = crash_runs(prepare(make_scenario(cluster | slow | timers)))
+    [trial] = [run for run in runs if run.seed == 14 and run.row == "failover_other_sites_ms"]
+    assert 4400 < run_trial(trial).impact.outages["eu-west-1"].downtime_ms < 6000
