@@ -33,13 +33,16 @@ EXEMPTIONS: Final = (
     Exemption("Heals", r"is infinite: [\d.]+ load ", r"", "a sweep of the load goes beyond the maximum on purpose"),
     Exemption("Heals", r"^recovered_", r"lossy-link.*[Oo]utages repeat", "the loss goes on, and the screen says so"),
     Exemption(
-        "Heals", "", r"the run ends during lossy-link", "TCP cannot carry the load, and the screen names the loss"
+        "Heals",
+        "",
+        r"--size (64KB|1MB).*the run ends during lossy-link",
+        "TCP cannot carry the load, and the screen names the loss",
     ),
     Exemption("Rerun", "no measured operation has completed", r"within 1 s is 0.0 %", "there is nothing to show"),
     Exemption(
         "Rerun", "too slow", r"before the fault, the load saturates", "an overload is replayed without the engine"
     ),
-    Exemption("Heals", "", r"limit of this implementation", "the screen says that our code blocks the repair"),
+    Exemption("Heals", r" epaxos", r"limit of this implementation", "the screen says that our code blocks the repair"),
     Exemption("Fair", "", r"--leader none", "each protocol elects its own leader"),
 )
 

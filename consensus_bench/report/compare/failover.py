@@ -298,13 +298,12 @@ def _timeout_notes(run: ComparisonFolder) -> Iterator[str]:
         return
     timeout = f"{manifest.crash.client_timeout_ms / 1000:g} s"
     if names := _without_election(run):
-        are_equal = len({run.shares[site] for site in run.client_sites}) == 1
-        who = f"1 site in {len(run.client_sites)}" if are_equal else "the crashed site"
+        are_alike = {*run.client_sites} == {*manifest.sites} and len({run.shares[site] for site in manifest.sites}) == 1
+        who = f"1 site in {len(manifest.sites)}" if are_alike else "the crashed site"
         needs = "needs" if len(names) == 1 else "need"
         yield condition(f"{display_names(names)} {needs} no election: {who} waits for the client timeout of {timeout}.")
     else:
-        where = "At every site" if manifest.scenario.route == "any" else "At the crashed site"
-        yield condition(f"{where}, the client timeout is {timeout}.")
+        yield condition(f"The client timeout is {timeout}.")
 
 
 def _deviations(run: ComparisonFolder) -> Sequence[str]:

@@ -102,8 +102,11 @@ def headline(topic: Topic) -> Headline:
     quotes = [*_quoted(topic)]
     changes = [*_outcomes(topic, _changed(topic), ("wins", "win"))]
 
-    short_quotes = [each for each in quotes if len(each.split()) <= _MOST_WORDS]
-    shown = [*caveats, *rest, *changes, *short_quotes][:_MOST_DETAILS]
+    is_reasoned = found.winners or found.kind == "trade-off" or barred
+    shown = [*caveats, *(rest if is_reasoned else ()), *changes][:_MOST_DETAILS]
+    if len(shown + quotes) <= _MOST_DETAILS and all(len(each.split()) <= _MOST_WORDS for each in quotes):
+        shown += quotes  # all or none, because two of them may point different ways
+    shown = [*shown, *(() if is_reasoned else rest)][:_MOST_DETAILS]
     sentences = [*rest, *caveats, *quotes, *changes]
     further = [each for each in sentences if each not in shown]
     pairs = () if found.winners else _pairs(rows, found)

@@ -212,7 +212,8 @@ def _names(measures: Iterable[Measure]) -> str:
 def headed(topic: Topic) -> tuple[Measure, ...]:
     """Return the first row's measures. Over seconds and milliseconds, a heading has no unit, and each cell its own."""
     first = topic.rows[0]
-    if _unit(first.measures) == "s" and any(_unit(row.measures) == "ms" for row in topic.rows):
+    rows = (each for row in topic.rows for each in (row, *row.details) if isinstance(each, Row))
+    if _unit(first.measures) == "s" and any(_unit(row.measures) == "ms" for row in rows):
         return tuple(replace(measure, unit="") for measure in first.measures)
     return first.measures
 

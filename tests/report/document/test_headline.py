@@ -70,11 +70,18 @@ def test_verdicts_on_pairs_are_left_to_the_details():
 
 
 def test_two_sentences_follow_a_verdict_and_the_doubts_are_among_them():
-    quoted = [replace(row(label, a=(1, 2), b=(3, 4), c=(5, 6)), is_quoted=True) for label in "xyz"]
+    with_other_winners = [row("x", a=(1, 2), b=(3, 4), c=(5, 6)), row("y", a=(5, 6), b=(3, 4), c=(1, 2))]
     slow = near(120).doubted("the timeout lengthens it", low=0)
-    found = headline(topic(row(a=(STUCK, STUCK), b=(slow, slow), c=(160, 300)), *quoted))
+    found = headline(topic(row(a=(STUCK, STUCK), b=(slow, slow), c=(160, 300)), *with_other_winners))
     assert len(found.details) == 2
     assert [why in found.details[0] for why in (STUCK.doubt, slow.doubt)] == [True, True]
+
+
+@pytest.mark.parametrize(("labels", "count"), [("xy", 2), ("xyz", 0)])
+def test_quoted_rows_follow_a_tie_together_or_not_at_all(labels, count):
+    quoted = [replace(row(label, (MEAN,), a=(1,), b=(1,)), is_quoted=True) for label in labels]
+    found = headline(topic(row(a=(100, 200), b=(100, 200)), row("w", a=(7, 8), b=(7, 8)), *quoted, deciding=(0, 1)))
+    assert sum("1.0 ms" in each or " 1 ms" in each for each in found.details) == count
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
