@@ -23,7 +23,7 @@ _SHOWN: Final = {
 """A phrase of each paragraph of the output that the page shows."""
 _ROWS: Final = {
     "etcd-maximum": ("Maximum, ops/s", "sites", "Virginia"),
-    "etcd-crash": ("downtime (median", "the average user", "surviving sites", "longest wait", "latency before"),
+    "etcd-crash": ("downtime (median", "the average user", "surviving sites", "latency before"),
     "split-votes": ("downtime (median", "the average user", "surviving sites", "  trials with 2+", "latency before"),
     "replacement": ("downtime", "median / worst", "surviving sites", "replica catches up in"),
     "stale-replica": ("downtime", "median / worst", "the average user"),
