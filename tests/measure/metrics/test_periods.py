@@ -4,7 +4,7 @@ from math import inf
 
 import numpy as np
 import pytest
-from operation_tables import MS, every, joined, observed, operations, window
+from operation_tables import GET, MS, every, joined, observed, operations, window
 
 from consensus_bench.measure.metrics.deadline import deadline_ns, slowed_rtt_ms
 from consensus_bench.measure.metrics.key_waits import key_wait_ms
@@ -49,6 +49,16 @@ def test_a_few_requests_in_a_row_on_a_common_slow_path_are_no_outage(slow_one_in
     answered = due + np.where(np.arange(len(due)) % slow_one_in == 0, 300, 20)
     answered[(due >= 6000) & (due < 6300)] = 6300
     assert outages(operations(due, answered))[1] == downtime_ms
+
+
+@pytest.mark.parametrize(("writes_ms", "downtime_ms"), [(300, 0), (500, 450)])
+def test_a_few_writes_in_a_row_between_faster_reads_are_no_outage(writes_ms, downtime_ms):
+    due = np.arange(3000, 11_000, 200)
+    reads = due[(due < 6000) | (due > 6400)]
+    writes = np.array([*due[(due < 5800) | (due > 6600)] + 100, 6010, 6020, 6030])
+    latencies_ms = np.where((writes > 6000) & (writes < 6100), writes_ms, 300)
+    found = outages(operations(reads, reads + 150, kind=GET), operations(writes, writes + latencies_ms))
+    assert found[1] == pytest.approx(downtime_ms, abs=100)
 
 
 def test_quick_retries_that_return_out_of_order_are_no_slow_path():
