@@ -21,6 +21,7 @@ RIGHT_REFUSAL: Final = re.compile(
     r"|EPaxos has no leader|hand-over is not supported by|cannot repair a lost disk|is stopped already"
     r"|has no witnesses or learners|is a (learner|witness) and cannot lead|cannot read several keys"
     r"|not measured for the groups|is not a client site|reroute: under the route"
+    r"|the workload has no (writes|reads)"
 )
 START_CAP_S: Final = 1
 """An advised command is only started, to see whether it is accepted."""

@@ -43,6 +43,7 @@ EXEMPTIONS: Final = (
         "Rerun", "too slow", r"before the fault, the load saturates", "an overload is replayed without the engine"
     ),
     Exemption("Heals", r" epaxos", r"limit of this implementation", "the screen says that our code blocks the repair"),
+    Exemption("Rerun", "no fault had an effect", r"had no effect in any trial", "there is nothing to show"),
     Exemption("Fair", "", r"--leader none", "each protocol elects its own leader"),
 )
 
