@@ -16,8 +16,10 @@ from consensus_bench.contract import Replica
 
 
 def safety_mutants() -> list[type[Replica]]:
+    """Leave out single-decree Paxos, which cannot serve a soak's workload."""
     sys.path.insert(0, str(Path(__file__).parents[1] / "tests" / "mutants"))
-    return [mutant for mutant in import_module("mutant_catalog").MUTANTS if not hasattr(mutant, "guards")]
+    mutants = [each for each in import_module("mutant_catalog").MUTANTS if each.__module__ != "basic_paxos_mutants"]
+    return [mutant for mutant in mutants if getattr(mutant, "guards", "safety") == "safety"]
 
 
 def violated_property(mutant: type[Replica], runs: int) -> str:
