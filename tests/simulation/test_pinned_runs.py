@@ -137,7 +137,8 @@ def test_a_run(name, golden):
 )
 def test_a_run_that_ends_after_the_recovery(name, changes, golden):
     setup = setup_with(**MIXED | {**THREE, "clients": 1, "think_ms": 80, "duration": 9, **changes})
-    trial = replace(plan(setup)[0], purpose="trial", settle_s=0.3, sites=setup.client_sites, replicas=setup.sites)
+    settle_s = 1.5 if "client_timeout" in changes else 0.3  # a retry is late, so a timely response must follow
+    trial = replace(plan(setup)[0], purpose="trial", settle_s=settle_s, sites=setup.client_sites, replicas=setup.sites)
     golden(f"runs/recovered-{name}.txt", pinned(trial))
 
 
