@@ -50,6 +50,18 @@ def test_a_trade_off_needs_a_clear_lead_in_both_rows():
     assert outcome(harmed("a", 1000, 80), harmed("b", 2000, 20)) == "trade-off"
 
 
+@pytest.mark.parametrize(
+    ("fault", "down_ms", "expected"),
+    [
+        ("slow-link:leader@3+6", 5100, "a"),
+        ("slow-link:leader@3+6", 2900, "trade-off"),
+        ("slow-link:leader", 5100, "trade-off"),
+    ],
+)
+def test_being_down_for_most_of_a_fault_wins_no_lower_rise(fault, down_ms, expected):
+    assert outcome(harmed("a", 0, 123), harmed("b", down_ms, 54), fault=fault) == expected
+
+
 def test_a_lead_that_more_trials_cannot_confirm_is_not_ranked():
     still_down = harmed("a", 1000, 80, down_at_end_share=0.3)
     assert outcome(still_down, harmed("b", 4000, 20)) == "not ranked"
