@@ -31,6 +31,7 @@ from consensus_bench.measure.settling import as_attempted, settle_and_check
 from consensus_bench.measure.steady_state import lead_into_load, service, usage_without_stragglers
 from consensus_bench.measure.tapered_counters import TaperedCounters
 from consensus_bench.measure.windows import fullest_windows
+from consensus_bench.simulation.faults.effects import Diagnosis
 from consensus_bench.simulation.operations import KIND_CODES, KINDS, NEVER
 from consensus_bench.simulation.outage_probes import add_probes
 from consensus_bench.simulation.process_loading import ProcessError
@@ -419,5 +420,14 @@ def _numbers(world: World, operations: Operations) -> Numbers:
         must_keep_up=[] if world.settings.has_faults else world.must_keep_up(),
         duration_s=world.settings.duration_s,
         group_elections=world.group_elections,
-        diagnosis=world.diagnosis,
+        diagnosis=_diagnosis(world, operations),
     )
+
+
+def _diagnosis(world: World, operations: Operations) -> Diagnosis:
+    """Without a fault, only the client timeout makes requests fail."""
+    if world.settings.has_faults or not operations.has_failed.any():
+        return world.diagnosis
+    timeout_s = world.settings.client_timeout_ms / 1000
+    cause = f"requests outlast the client timeout of {timeout_s:g} s, and run out of retries"
+    return msgspec.structs.replace(world.diagnosis, cause=cause)

@@ -64,7 +64,18 @@ def rank(request: PlanRequest, shown: int, on_ranked: Callable[[Plan], None]) ->
         ranked = _with_best_placement(request, placement, ranked)
         on_ranked(ranked)
 
+    raft = _preferring_best_leader(ranked, raft)
+    requested = msgspec.structs.replace(
+        requested, best=[_preferring_best_leader(ranked, each) for each in requested.best]
+    )
     return Ranking(_with_doubtful_round_trips(request, ranked, raft), placement, requested, raft)
+
+
+def _preferring_best_leader(plan: Plan, deployment: Deployment) -> Deployment:
+    """The user's own cluster prefers its best leader under every protocol, and not only under the advised one."""
+    if not (plan.has_given_sites and plan.better_leader and deployment.leader):
+        return deployment
+    return msgspec.structs.replace(deployment, preferred_leaders=plan.better_leader.preferred_leaders)
 
 
 def _search(

@@ -152,3 +152,10 @@ def test_elections_with_several_protocols_need_one(tmp_path):
         result.scores.loc[(1, "multi-paxos"), row.scores.columns].tolist()
     )
     assert len(row.elect_ms) == 10
+
+
+def test_a_row_has_the_seeds_of_its_study_although_its_command_would_choose_their_number(tmp_path):
+    file = tmp_path / "study.toml"
+    file.write_text('kind = "failover"\nfaults = ["crash:leader@3"]\n[vary]\nrate = [20, 40]\n', encoding="utf-8")
+    [source] = row_sources(file, {"rate": 20})
+    assert source.data["seeds"] == [*range(1, 101)]

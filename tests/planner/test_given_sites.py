@@ -90,6 +90,19 @@ def test_the_given_leader_is_simulated_and_the_best_one_is_preferred():
     assert (scenario["leader"], scenario.get("preferred_leaders")) == ("C", None)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("system", [{}, {"system": "etcd"}])
+def test_no_saved_scenario_prefers_a_leader_that_is_not_the_best(system, tmp_path, monkeypatch):
+    skip_rendering(monkeypatch)
+    sites = "Virginia,Frankfurt,Singapore"
+    consensus_bench.plan(
+        users="Virginia", sites=sites, leader="Singapore", candidates=sites, no_proof=True, out=tmp_path, **system
+    )
+    saved = [load_scenario(file) for file in tmp_path.glob("plan*.toml")]
+    assert len(saved) == 2 + len(system)
+    assert {(each.leader, each.preferred_leaders) for each in saved} == {("ap-southeast-1", ())}
+
+
 def test_todays_leader_does_not_limit_the_search():
     plan = ranked_plan(today="A,B,C", leader="C")
     assert [(each.leader, each.mean_ms) for each in ranked_rows(plan)] == [("A", 20), ("C", 140), ("A", 40)]

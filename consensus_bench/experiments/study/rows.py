@@ -52,7 +52,10 @@ def selected_rows(study: StudyOptions, where: Mapping[str, Any], prefix: str, *,
             settings = _election_settings(data, grid[number], str(row[PROTOCOL]))
         else:
             chosen = own[number : number + 1]
-            [(_, settings, _, _)] = scenarios_at(data, [grid[number]], prefix, scenario_type(data).of, chosen=chosen)
+            make = scenario_type(data).of
+            [(_, settings, scenario, _)] = scenarios_at(data, [grid[number]], prefix, make, chosen=chosen)
+            if not settings.keys() & {"seeds", "seed"}:  # the command would choose their number by its results
+                settings["seeds"] = [*scenario.seeds]
         found.append(StudyRow(row, kind, settings))
     return found
 

@@ -56,6 +56,8 @@ _OWN_GROWTH: Final = 0.25
 """In an overload, a percentile counts as growing if it rises by this fraction of what the mean does."""
 _BELOW_P99: Final = (1, 2, 3)
 """The positions of the percentiles that an overload of some sites or keys can leave bounded."""
+_STEADY_FAILURES: Final = 0.75
+"""Failures are steady if their share in a window's first quarter is at least this fraction of their whole share."""
 _SIGNIFICANT: Final = 2
 """A backlog's growth is significant beyond this many standard deviations."""
 
@@ -135,9 +137,24 @@ def with_stalls(window: Window, operations: Operations) -> Window:
     if looks_stalled and not _grows_before_slowest(operations, window):
         return msgspec.structs.replace(window, stalled=True, rising=False)
 
-    shortfall = QueueTrend(operations, window).shortfall if window.is_open_loop and not window.replayed else 0.0
+    queued = _without_steady_failures(operations, window)
+    shortfall = QueueTrend(queued, window).shortfall if window.is_open_loop and not window.replayed else 0.0
     rising = _backlog_grows(operations, window)
     return msgspec.structs.replace(window, stalled=False, rising=rising, shortfall=shortfall)
+
+
+def _without_steady_failures(operations: Operations, window: Window) -> Operations:
+    """Omit failures that are as common from the start, as on a path longer than the timeout. They are no backlog.
+
+    In an overload, requests fail only once the queue has grown.
+    """
+    if not operations.has_failed.any():
+        return operations
+    quarter_ns = (window.end_ns - window.start_ns) // 4
+    first = operations.due_in(Window(window.start_ns, window.start_ns + quarter_ns)).has_failed
+    whole = operations.due_in(window).has_failed
+    is_steady = len(first) and first.mean() >= _STEADY_FAILURES * whole.mean() and not whole.all()
+    return operations[~operations.has_failed] if is_steady else operations
 
 
 def _only_retries_wait(operations: Operations, window: Window) -> bool:
@@ -212,6 +229,7 @@ def _backlog_grows(operations: Operations, window: Window) -> bool:
     """
     import numpy as np
 
+    operations = _without_steady_failures(operations, window)
     in_flight = _in_flight_by_quarter(operations, window)
     if _grows_throughout(operations, window, in_flight):
         return True

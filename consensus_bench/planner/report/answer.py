@@ -478,7 +478,8 @@ def downtime_sentence(system: SystemSettings) -> str:
         return ""
     times = [outage(each.median_ms) for each in crash.groups]
     if len(set(times)) == 1:
-        return f"Your users' median downtime after a leader crash: {times[0]}."
+        wait = "" if crash.other_users or system.client else ", with their client timeout"
+        return f"Your users' median downtime after a leader crash{wait}: {times[0]}."
     return f"Median downtime after a leader crash: {times[0]} for users who send to it, {times[1]} for the others."
 
 

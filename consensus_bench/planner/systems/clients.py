@@ -8,8 +8,9 @@ LEAST_KEEPALIVE_S: Final = 10
 """grpc-go raises any shorter interval to this (its KeepaliveMinPingTime), so it is the advised one."""
 _KEEPALIVE_TIMEOUT_S: Final = 3
 """Several times the longest round trip on Earth, so that a lost packet closes no connection."""
+_CONSUL_HOLD_S: Final = 7
+"""A server holds a call for this long during an election (its rpc_hold_timeout)."""
 CONSUL_CALL_TIMEOUT_MS: Final = 10_000.0
-"""It exceeds the 7 s for which a server holds a call during an election (its rpc_hold_timeout)."""
 
 
 class ClientSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,3 +63,10 @@ def consul_agent(call_timeout_ms: float) -> ClientSettings:
         dead_host="So does a dead host.",
         without="By default, an agent waits there for up to 60 s, unless gossip reports the failure first.",
     )
+
+
+def consul_agent_warnings(call_timeout_ms: float) -> list[str]:
+    """Warn of a timeout that ends the calls which a healthy server holds."""
+    if call_timeout_ms > 1000 * _CONSUL_HOLD_S:
+        return []
+    return [f"A server holds calls for up to {_CONSUL_HOLD_S} s during an election, so this timeout makes some fail."]

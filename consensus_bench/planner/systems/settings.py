@@ -13,7 +13,7 @@ import msgspec
 
 from consensus_bench.planner.failures import Failure
 from consensus_bench.planner.search import Deployment, ReadMode
-from consensus_bench.planner.systems.clients import ClientSettings, consul_agent, etcd_client
+from consensus_bench.planner.systems.clients import ClientSettings, consul_agent, consul_agent_warnings, etcd_client
 from consensus_bench.planner.systems.roles import (
     Feature,
     Layout,
@@ -200,7 +200,10 @@ def with_client(settings: SystemSettings, route: Route, client_timeout_ms: float
     system = SYSTEMS[settings.system.lower()]
     if system.client is None or route != system.route:
         return settings
-    return msgspec.structs.replace(settings, client=system.client(client_timeout_ms))
+    warnings = consul_agent_warnings(client_timeout_ms) if system.client is consul_agent else []
+    return msgspec.structs.replace(
+        settings, client=system.client(client_timeout_ms), warnings=[*warnings, *settings.warnings]
+    )
 
 
 def at_default(settings: SystemSettings) -> SystemSettings:

@@ -12,7 +12,7 @@ from consensus_bench.report.compare.circumstances import circumstances, without_
 from consensus_bench.report.compare.deviations import deviation_notes, deviations_of
 from consensus_bench.report.compare.rough_tails import with_rough_tails
 from consensus_bench.report.compare.runs import latency_runs
-from consensus_bench.report.compare.samples.latency_rows import conflict_levels
+from consensus_bench.report.compare.samples.latency_rows import conflict_levels, fast_shares
 from consensus_bench.report.compare.samples.summary import load_sweep
 from consensus_bench.report.comparison_folder import ComparisonFolder, own_floors
 from consensus_bench.report.formatting import display_names
@@ -32,7 +32,7 @@ from consensus_bench.report.topics.latency import (
 )
 from consensus_bench.report.topics.latency_notes import latency_notes, seed_questions
 from consensus_bench.report.topics.latency_parts import TRIP, Causes, with_unsplit
-from consensus_bench.report.topics.real_code import latency_caveats, leader_disk_caveats
+from consensus_bench.report.topics.real_code import latency_caveats, leader_disk_caveats, variant_caveats
 from consensus_bench.report.topics.sweeps import conflict_topic, load_topic
 from consensus_bench.report.topics.workloads import other_workload_rows
 
@@ -159,6 +159,7 @@ def _notes(run: ComparisonFolder, topic: Topic, differing: Sequence[Row]) -> Ite
     found = verdict(topic.deciding_rows)
     winners = [*found.winners, *(name for row in differing for name in verdict([row]).winners)]
     on_disks = leader_disk_caveats(manifest, found.front, manifest.scenario.faults)
+    yield from variant_caveats(manifest, found.winners, fast_shares(run))
     yield from as_notes([*latency_caveats(manifest, winners), *on_disks], "caveat")
 
 

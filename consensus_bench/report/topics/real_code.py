@@ -7,6 +7,7 @@ from consensus_bench.contract.options import option_value
 from consensus_bench.contract.registry import split_entry
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.comparison_folder import ComparisonFolder
+from consensus_bench.report.notes import Note
 from consensus_bench.simulation.faults.targets import parse_selector
 
 EPAXOS_CAVEATS: Final = {
@@ -22,6 +23,8 @@ EPAXOS_CAVEATS: Final = {
 LATENCY_CAVEAT, _ORDER_CAVEAT, FAILOVER_CAVEAT = EPAXOS_CAVEATS
 _STALLING_WRITES: Final = 15
 """The writes to one key per quorum round trip from which the published order stalls: 140/s at the default sites."""
+_MOSTLY_FAST: Final = 0.99
+"""With this share on the fast path, the slow one does not reach the p99."""
 _REGION_MS: Final = 3
 """A quorum that is this near is within one region, where no such limit was found."""
 
@@ -56,6 +59,18 @@ def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ..
     if not any(_is_epaxos(manifest, name) for name in best_cases(manifest, winners)):
         return ()
     return (LATENCY_CAVEAT,)
+
+
+def variant_caveats(manifest: Manifest, winners: Collection[str], fast_shares: Mapping[str, float]) -> Iterator[Note]:
+    """Say if EPaxos* loses on a slow path that the original protocol, which then needs only one vote, does not have."""
+    voters = len(manifest.sites) - len(manifest.sites_with("learners"))
+    if voters != 3 or len(manifest.protocols) < 2 or manifest.scenario.faults:
+        return
+    for name, share in fast_shares.items():
+        is_star = is_best_case_of_epaxos(manifest, name) and manifest.options_of(name)["rules"] == "star"
+        if is_star and share < _MOSTLY_FAST and name not in winners:
+            fact = "With three replicas, the EPaxos of 2013 has no slow path, and may win."
+            yield Note(fact, f"try --set {name}.rules=sosp13.")
 
 
 def estimate_caveats(run: ComparisonFolder, stated: Iterable[str] = ()) -> Iterator[str]:

@@ -42,6 +42,18 @@ def test_one_failure_leaves_no_mean():
     assert (found.mean_ms, found.p99_ms) == (math.inf, 1089)
 
 
+def test_a_site_whose_requests_all_time_out_is_no_growing_backlog():
+    due = np.arange(0, 9900, 10)
+    found = summarise(latency_samples(joined(operations(due, due + 60), failing(due[::4], 250)), WINDOW, "execute"))
+    assert (found.p50_ms, found.p90_ms) == (60, math.inf)
+
+
+def test_a_backlog_that_ends_in_failures_has_no_median():
+    due = np.arange(0, 7000, 5)
+    overloaded = joined(operations(due, due + 60 + due // 4), failing(np.arange(7000, 10_000, 5), 1810))
+    assert summarise(latency_samples(overloaded, WINDOW, "execute")).p50_ms == math.inf
+
+
 def test_if_all_fail_every_statistic_is_unbounded():
     runs = [(failing(range(0, 9000, 100)), WINDOW)]
     found = weighted_over_runs(runs, [1.0])

@@ -24,6 +24,14 @@ def test_the_scenario_has_the_printed_client(settings, printed, timeout_ms, drop
     assert printed in " ".join(own["client"]["lines"])
 
 
+@pytest.mark.parametrize(("timeout_ms", "warnings"), [(7000, 1), (7001, 0)])
+def test_a_timeout_within_consuls_hold_gets_a_warning(timeout_ms, warnings):
+    assert (
+        sum("7 s" in each for each in ranked_plan(system="consul", client_timeout=timeout_ms).own_settings.warnings)
+        == warnings
+    )
+
+
 @pytest.mark.parametrize("settings", [{"system": "vault"}, {"system": "consul", "route": "nearest"}])
 def test_other_clients_get_no_such_settings(settings):
     plan = ranked_plan(**settings)

@@ -248,3 +248,11 @@ def test_a_study_has_the_trials_of_a_failover_run():
         ["a", inf, True, 70],
     ]
     assert (len(trials.groups), trials.fault.kind, trials.missed) == (2, "crash", {"raft": ["other"]})
+
+
+def test_a_studys_fault_has_the_duration_that_its_name_omits():
+    rows = crashes("raft", [0], reported_downtime_ms=1500, fault="crash-leader", lost_replica=0)
+    rows = rows.drop(columns=["crashed", "after_ms"]).assign(mean_after_ms=70.0)
+    faults = [{"kind": "crash", "target": "leader", "at": "3 s", "duration": "2 s"}]
+    manifest = Manifest.of({"kind": "failover", "protocols": ["raft"], "sites": ["a"], "scenario": {"faults": faults}})
+    assert study_trials(rows, manifest).fault.duration == "2 s"

@@ -229,3 +229,8 @@ def test_an_open_question_names_the_flag_that_can_decide_it(epaxos, scenario, ex
     runs = runs_of(manifest={"scenario": scenario}, raft=(100, 200), epaxos=epaxos)
     assert advice(runs) == expected
     assert {note.kind for note in latency_notes(runs, latency_topic(runs).deciding_rows)} <= {"condition"}
+
+
+def test_two_protocols_without_a_mean_share_their_win_in_availability():
+    better, worse = ((math.inf, math.inf, {"in_time_share": share, "p50_ms": 130}) for share in (0.8, 0.65))
+    assert outcome(runs_of(raft=better, toq=better, epaxos=worse)) == ("raft", "toq")
