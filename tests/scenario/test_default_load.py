@@ -11,6 +11,7 @@ from consensus_bench.api.scenarios import Source, read_scenario
 from consensus_bench.experiments.comparison.leader_crash import crash_runs
 from consensus_bench.experiments.study.spec import prepare_study
 from consensus_bench.experiments.variants import with_sweeps
+from consensus_bench.folder.comparison import RECOVERIES
 from consensus_bench.scenario.command_line import command_line
 from consensus_bench.scenario.failover import Failover
 from consensus_bench.scenario.resolve import prepare
@@ -197,3 +198,12 @@ def test_diff_does_not_compare_a_rate_that_the_command_changed(tmp_path):
     assert refused.exit_status == 3 and refused.warnings[0].endswith("--rate 400")
     assert consensus_bench.diff(before, run("same", **slower, rate=400)).exit_status == 1
     assert consensus_bench.diff(run("closed", clients=2), before).warnings[0].endswith("--clients 2")
+
+
+@pytest.mark.parametrize(
+    ("load", "rate"),
+    [({}, 100), ({"rate": 30}, 30), ({"rate": 700}, 700), ({"rate": 9000}, 1000), ({"clients": 5}, 100)],
+)
+def test_the_verdict_on_a_crash_has_the_users_rate_if_it_is_affordable(load, rate):
+    runs = crash_runs(prepare(settings(protocols="raft", runs=1, **load)))
+    assert {run.settings.workload.rate for run in runs if run.row == RECOVERIES[1]} == {rate}

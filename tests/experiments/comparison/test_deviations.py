@@ -96,7 +96,7 @@ REPORTED = {
     "route, direct": ({"route": "direct"}, {"route": {"batched", "tuned"}}),
     "batch size": (options(batch_size=20), {"options.batch_size": {"unbatched"}}),
     "thrifty": (options(thrifty=False), {"options.thrifty": {"tuned"}}),
-    "workload.rate": (workload(rate=500), {"load": {CRASHED}}),
+    "workload.rate": (workload(rate=1500), {"load": {CRASHED}}),
     "workload.clients": (workload(clients=2), {"load": {CRASHED}}),
     "workload.think_ms": (workload(think_ms=5), {"load": {CRASHED}}),
     "workload.size": (workload(size=4096), {"workload.size": {HOT}}),

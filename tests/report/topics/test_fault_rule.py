@@ -62,6 +62,13 @@ def test_being_down_for_most_of_a_fault_wins_no_lower_rise(fault, down_ms, expec
     assert outcome(harmed("a", 0, 123), harmed("b", down_ms, 54), fault=fault) == expected
 
 
+@pytest.mark.parametrize(
+    ("rises_ms", "text"), [([46, 110] * 4, "~78 ms"), ([76, 80] * 4, "78 ms"), ([1, 3] * 4, "2.0 ms")]
+)
+def test_a_rise_that_the_new_leaders_site_decides_is_uncertain(rises_ms, text):
+    assert cells(topic_of(harmed("a", 1000, rises_ms)))["latency rises by (after)"] == [text]
+
+
 def test_a_lead_that_more_trials_cannot_confirm_is_not_ranked():
     still_down = harmed("a", 1000, 80, down_at_end_share=0.3)
     assert outcome(still_down, harmed("b", 4000, 20)) == "not ranked"
