@@ -35,12 +35,14 @@ TWO_CHANGES: Final = (
     "crash:ca-central-1@2.1+1.2",
     "crash:us-west-2@2.1+1.2",
     "partition:us-east-1,ca-central-1|us-east-2,us-west-2@2.5,when=leader elected",
+    "change-members:us-east-2@2.4,members=us-east-1+us-east-2+us-west-2",
     "change-members:us-east-2@8,members=us-east-1+us-east-2+us-west-2",
 )
 """Two concurrent membership changes with disjoint majorities.
 
 The partitioned leader, us-east-1, removes us-west-2. The other three elect us-east-2, which times out first because its
-peers have just restarted. The cluster then splits in half, and us-east-2 removes ca-central-1.
+peers have just restarted. The cluster then splits in half, and us-east-2 removes ca-central-1. It refuses that
+the first time, as a follower. But only the latest change is repeated at a new leader, so the first one no longer is.
 """
 NO_PRE_VOTE: Final = {"pre_vote": False, "check_quorum": False}
 RULES: Final = Path(__file__).parent / "rules"
