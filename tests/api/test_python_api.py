@@ -218,7 +218,7 @@ def test_mypy_sees_the_signatures():
         "import consensus_bench as cb",
         "rows: int = len(cb.compare(runs=2, seeds=2, read_percent=50).summary) + cb.explore('raft').states",
         "cb.compare(read_precent=50)",
-        "cb.failover(heartbeat='fast')",
+        "cb.failover(heartbeat=b'fast')",
         "states: str = cb.explore('raft').states",
         "cb.comapre()",
     ]
