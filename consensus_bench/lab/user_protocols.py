@@ -11,6 +11,7 @@ import symtable
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager, suppress
+from contextvars import ContextVar
 from functools import cache
 from hashlib import sha256
 from importlib import import_module
@@ -42,6 +43,8 @@ _REPEATABLE: Final = frozenset(
 _STREAM_WRITES: Final = ("sys.stdout.write", "sys.stderr.write")
 _first_imports: dict[tuple[str, str], ModuleType] = {}
 """By module and code hash. A later import differs from the first if a data file that it reads has changed."""
+_is_checking: Final = ContextVar("is_checking", default=False)
+"""Whether ``reproduces`` is importing a file."""
 
 
 def spec_of(protocol: object) -> str:
@@ -81,7 +84,9 @@ def spec_in_memory(name: str, value: object) -> str:
 def reproduces(spec: str, live: object) -> bool:
     """Whether a worker that loads ``spec`` gets the equal of ``live``. A spec without a name is a whole module."""
     target, _, name = spec.rpartition(":")
-    with suppress(Exception, SystemExit), _silenced():  # the import may fail in any way
+    if _is_checking.get():  # end that import, which would do its work and be imported again
+        raise ImportError(f"{target} runs a protocol when it is imported")
+    with _is_checking.set(True), suppress(Exception, SystemExit), _silenced():  # the import may fail in any way
         snapshot = _snapshot_of(target)
         module = _Copy(target, snapshot).root
         first = _first_imports.setdefault((snapshot.root, snapshot.digest()), module)

@@ -253,6 +253,7 @@ PLAN_CONFLICTS = (
     *(f"--system={name} --read-by=quorum" for name in ("etcd", "consul", "cockroachdb")),
     "--protocols=raft --read-by=quorum",
     "--topology --learners",
+    "--today --leader",  # the leader is not among those sites
     *(f"--follower-reads --read-by={mode}" for mode in ("None", "quorum", "local")),
 )
 
@@ -268,7 +269,7 @@ MODES = {
         "compare",
         {"--leader": ["best", "none"]},
         rejects="--no-sweeps",
-        conflicts=("--workload --conflict-levels=0,100", NO_LEASE),
+        conflicts=("--workload --conflict-levels=0,100", "--keys-per-command --conflict-levels=0,100", NO_LEASE),
     ),
     "compare-groups": Mode("compare", GROUPS | {"--no-sweeps": [True]}, rejects="--load-rates --conflict-levels"),
     "throughput": Mode(
@@ -429,12 +430,12 @@ MODES = {
         "explore",
         EXPLORE | {"protocol": ["basic-paxos"], "--after": EXPLORE["--after"][1:]},
         rejects="--runs --steps --seed --jobs --replay --strict --world --order --timer --lost --set "
-        "--replicas --commands --keys-per-command --written-keys --reads --first-leader --damages",
+        "--replicas --commands --keys-per-command --written-keys --reads --first-leader --damages --large-state",
     ),
     "explore-replay": Mode(
         "explore",
         EXPLORE,
-        " ".join(EXPLORE).replace("--replay", "--requests --own-messages --seed --jobs --set --json"),
+        " ".join(EXPLORE).replace("--replay", "--requests --own-messages --large-state --seed --jobs --set --json"),
     ),
     "liveness": Mode(
         "liveness",

@@ -39,7 +39,7 @@ def test_the_report_can_be_regenerated(tmp_path: Path, monkeypatch: pytest.Monke
     assert {check["verdict"] for check in checks if check["property"] == "exactly once"} == {"holds"}
     assert output.splitlines()[-2] == f"Report: {tmp_path / 'run' / 'report.html'}"
     (tmp_path / "run" / "report.html").unlink()
-    assert re.search(r"retried: \d", invoke("report", str(tmp_path / "run"), "--details")[1])
+    assert re.search(r"throughput recovered +~?\d", invoke("report", str(tmp_path / "run"), "--details")[1])
     assert (tmp_path / "run" / "report.html").is_file()
 
 

@@ -5,6 +5,7 @@ import atexit
 import importlib
 import logging
 import shutil
+import runpy
 import subprocess
 import sys
 from functools import partial
@@ -267,6 +268,20 @@ def test_a_run_that_changes_a_variable_keeps_its_key(notebook, monkeypatch):
     Path("mine.py").write_text("SEEN = []" + HELD.format("SEEN.append(1) or 10"))
     find_protocol("mine.py:Held").delay()
     assert protocol_digest("mine.py:Held") == digest_in_a_new_process(monkeypatch, "mine.py:Held")
+
+
+@pytest.mark.interpreted
+def test_a_module_that_runs_its_own_class_does_its_work_once(notebook):
+    Path("mine.py").write_text(
+        "from consensus_bench import explore\n"
+        "from consensus_bench.protocols.basic_paxos import BasicPaxos\n"
+        "class Own(BasicPaxos):\n"
+        "    __slots__ = ()\n"
+        "explore(Own, ballots=1, timeouts=0, states=10)\n"
+        "with open('finished', 'a') as file: file.write('x')\n"
+    )
+    runpy.run_path("mine.py")
+    assert Path("finished").read_text() == "x"
 
 
 def output_of(script, *arguments):

@@ -77,7 +77,10 @@ def _of_late_requests(requests, seen, downtime_ms):
     is_late = are_late(requests, seen) & ~requests.is_given_up
     pairs = zip(is_late.tolist(), requests.due_ns.tolist(), strict=True)
     runs_ns = [[due_ns for _, due_ns in run] for late, run in groupby(pairs, lambda pair: pair[0]) if late]
-    longest_ns = max((run[-1] - run[0] for run in runs_ns), default=0)
+    timely = requests[~is_late & requests.is_answered]
+    # An outage begins with the last timely response, which on a slow path follows the first late request.
+    starts_ns = [timely.answered_ns[timely.due_ns <= run[0]].max(initial=run[0]) for run in runs_ns]
+    longest_ns = max((run[-1] - start_ns for run, start_ns in zip(runs_ns, starts_ns, strict=True)), default=0)
 
     is_last = requests.due_ns >= seen.window.end_ns - 2 * limit_ns
     stays_late = seen.open_loop and is_last.sum() >= 10 and is_late[is_last].all()
