@@ -4,8 +4,8 @@ import ast
 import atexit
 import importlib
 import logging
-import shutil
 import runpy
+import shutil
 import subprocess
 import sys
 from functools import partial
