@@ -159,7 +159,7 @@ def _notes(run: ComparisonFolder, topic: Topic, differing: Sequence[Row]) -> Ite
     found = verdict(topic.deciding_rows)
     winners = [*found.winners, *(name for row in differing for name in verdict([row]).winners)]
     on_disks = leader_disk_caveats(manifest, found.front, manifest.scenario.faults)
-    yield from variant_caveats(manifest, found.winners, fast_shares(run))
+    yield from variant_caveats(manifest, found, fast_shares(run))
     yield from as_notes([*latency_caveats(manifest, winners), *on_disks], "caveat")
 
 

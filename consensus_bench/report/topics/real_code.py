@@ -8,6 +8,7 @@ from consensus_bench.contract.registry import split_entry
 from consensus_bench.folder.typed_manifest import Manifest
 from consensus_bench.report.comparison_folder import ComparisonFolder
 from consensus_bench.report.notes import Note
+from consensus_bench.report.ranking import Verdict
 from consensus_bench.simulation.faults.targets import parse_selector
 
 EPAXOS_CAVEATS: Final = {
@@ -61,14 +62,14 @@ def latency_caveats(manifest: Manifest, winners: Iterable[str]) -> tuple[str, ..
     return (LATENCY_CAVEAT,)
 
 
-def variant_caveats(manifest: Manifest, winners: Collection[str], fast_shares: Mapping[str, float]) -> Iterator[Note]:
+def variant_caveats(manifest: Manifest, found: Verdict, fast_shares: Mapping[str, float]) -> Iterator[Note]:
     """Say if EPaxos* loses on a slow path that the original protocol, which then needs only one vote, does not have."""
     voters = len(manifest.sites) - len(manifest.sites_with("learners"))
-    if voters != 3 or len(manifest.protocols) < 2 or manifest.scenario.faults:
+    if voters != 3 or found.kind not in ("win", "trade-off") or manifest.scenario.faults:
         return
     for name, share in fast_shares.items():
         is_star = is_best_case_of_epaxos(manifest, name) and manifest.options_of(name)["rules"] == "star"
-        if is_star and share < _MOSTLY_FAST and name not in winners:
+        if is_star and share < _MOSTLY_FAST and name not in found.winners:
             fact = "With three replicas, the EPaxos of 2013 has no slow path, and may win."
             yield Note(fact, f"try --set {name}.rules=sosp13.")
 

@@ -4,6 +4,7 @@ import pytest
 
 import consensus_bench
 from consensus_bench.folder.typed_manifest import Manifest
+from consensus_bench.report.ranking import Verdict
 from consensus_bench.report.topics.real_code import variant_caveats
 
 
@@ -13,6 +14,7 @@ from consensus_bench.report.topics.real_code import variant_caveats
         ("abc", "star", 0.6, "raft", True),
         ("abc", "star", 0.995, "raft", False),
         ("abc", "star", 0.6, "epaxos", False),
+        ("abc", "star", 0.6, None, False),
         ("abc", "sosp13", 0.6, "raft", False),
         ("abcde", "star", 0.6, "raft", False),
     ],
@@ -20,7 +22,8 @@ from consensus_bench.report.topics.real_code import variant_caveats
 def test_the_caveat(sites, rules, fast_share, winner, is_stated):
     options = {"epaxos": {"rules": rules, "execution_order": "pairwise"}}
     manifest = Manifest(protocols=["raft", "epaxos"], sites=[*sites], options=options)
-    assert bool([*variant_caveats(manifest, [winner], {"epaxos": fast_share})]) == is_stated
+    found = Verdict("win", (winner,), {}) if winner else Verdict("not ranked", ("raft", "epaxos"), {})
+    assert bool([*variant_caveats(manifest, found, {"epaxos": fast_share})]) == is_stated
 
 
 @pytest.mark.slow
