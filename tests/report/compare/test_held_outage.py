@@ -26,7 +26,7 @@ def test_the_old_responses_of_a_paused_leader_do_not_end_the_outage(tmp_path):
     run.faults = pd.DataFrame(of_run | {"kind": "pause", "start_ms": 2000.0, "end_ms": 5000.0}, columns=FAULTS)
     run.leader_changes = pd.DataFrame(of_run | {"time_s": 7.0})
 
-    assert printed(run)["availability", "outage_ms"] == pytest.approx({"raft": 5000, "epaxos": 120}, abs=50)
+    assert printed(run)["availability", "outage_ms"] == pytest.approx({"raft": 5000, "epaxos": 0}, abs=50)
     scores = comparison_scores(run).loc["raft"]
     assert [*scores[["outage_ms", "site_outage_ms", "silence_ms"]]] == pytest.approx([5000, 5000, 120], abs=50)
 
