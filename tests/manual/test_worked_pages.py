@@ -227,7 +227,7 @@ def test_another_seed_gives_the_same_winner(conflict, faster):
 @as_a_reader
 @pytest.mark.parametrize("example", ["map.toml", "hot-key.toml", "several-keys.toml", "read-keys.toml"])
 def test_an_example_study_runs_at_one_of_its_points(example):
-    assert f"(examples/{example})" in text_of("leaderless")
+    assert f"(../examples/{example})" in text_of("leaderless")
     text = Path("docs/examples", example).read_text(encoding="utf-8")
     command = shlex.split(re.search(r"(?m)^# +consensus-bench (.*)", text)[1])
     assert command[:2] == ["study", f"docs/examples/{example}"]
