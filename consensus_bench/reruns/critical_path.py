@@ -1,6 +1,6 @@
 """Follows causes back from a response. The resulting parts cover the operation's latency without gaps or overlaps."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract import Command
@@ -51,11 +51,11 @@ def ancestors(call: Call, since_ns: int) -> list[Call]:
     return chain[::-1]
 
 
-def descendants(calls: Iterable[Call], roots: Iterable[Call]) -> set[Call]:
-    """Return ``roots`` and the ``calls`` that they cause through messages."""
+def descendants(calls: Iterable[Call], roots: Iterable[Call], ends: Collection[Call]) -> set[Call]:
+    """Return ``roots`` and the ``calls`` that they cause through messages, except by way of the calls in ``ends``."""
     found = set(roots)
     for call in calls:
-        if isinstance(call.cause, Sent) and call.parent in found:
+        if isinstance(call.cause, Sent) and call.parent in found and call.parent not in ends:
             found.add(call)
     return found
 

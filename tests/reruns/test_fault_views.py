@@ -264,3 +264,15 @@ def test_a_trial_whose_requests_ran_out_of_retries_can_be_viewed(tmp_path) -> No
     assert pd.read_parquet(run / "operations.parquet")["failed_ns"].count() > 0
     [panel] = view(run).scenes[0].panels
     assert "RequestVote" in [leg.text for leg in panel.path]
+
+
+@pytest.mark.slow
+@pytest.mark.xslow
+def test_a_scene_omits_what_a_deposed_leader_replicates(tmp_path) -> None:
+    """The second leader crashes before the waiting clients' requests commit, so the outage has two elections."""
+    cluster = {"sites": [*SITES, "eu-west-1", "ap-northeast-1"], "workload": {"rate": 500}}
+    run = failover(tmp_path, ["crash-leader"], background=["crash:leader@2.9"], seeds=1, duration=8.0, **cluster)
+    [panel] = view(run).scenes[0].panels
+    assert len(pd.read_csv(run / "leaders.csv")) == 3
+    assert sum(step.mark == "elected" for step in panel.steps) == 2
+    assert len(panel.steps) < 100  # over 500 requests wait for the second leader
