@@ -23,6 +23,7 @@ from consensus_bench.report.common.outcomes.verdicts import MISSED, not_ranked, 
 from consensus_bench.report.common.places import Places
 from consensus_bench.report.common.site_names import named_cause
 from consensus_bench.report.formatting import display_names
+from consensus_bench.report.frames import Frame
 from consensus_bench.report.model import Row, Topic
 from consensus_bench.report.notes import Note, as_notes, condition, open_question
 from consensus_bench.report.ranking import verdict
@@ -56,7 +57,7 @@ def downtime_notes(trials: FaultTrials, topic: Topic) -> Iterator[str]:
             f"Meanwhile: the timely requests from the fault until {AFTERMATH_S} s after its end and its outages, or "
             "until the catch-up, as far as a trial lasts."
         )
-    if trials.whole["end_state"].eq("unsettled").any():
+    if _without_overloaded(trials)["end_state"].eq("unsettled").any():
         yield condition("Some trials ended before the latency had settled.", "raise --duration or --settle.")
 
     is_crash = trials.fault.kind == "crash"  # real code was measured under no other fault
@@ -179,9 +180,14 @@ def _waits(trials: FaultTrials) -> Iterator[Note]:
 
 
 def overloaded(trials: FaultTrials) -> list[str]:
-    """Return the protocols under which requests mostly pile up even before the fault, if they have a rival."""
-    own = by_protocol(trials.rows, trials.manifest) if len(trials.manifest.protocols) > 1 else {}
+    """Return the protocols under which requests mostly pile up even before the fault."""
+    own = by_protocol(trials.rows, trials.manifest)
     return [name for name, rows in own.items() if rows["overloaded"].mean() >= 0.5]
+
+
+def _without_overloaded(trials: FaultTrials) -> Frame:
+    """An overload does not settle, however long its trial is."""
+    return trials.whole[~trials.whole["protocol"].isin(overloaded(trials))]
 
 
 def unranked_warnings(trials: FaultTrials, where: str = "") -> list[str]:

@@ -119,7 +119,24 @@ def test_the_total_downtime_is_never_below_the_longest_outage():
     [([3], False), ([3, 5], False), ([3, 9], False), ([3, 10], True), ([3, 5, 7], False), (range(4, 20, 2), True)],
 )
 def test_outages_repeat_unless_a_long_calm_follows(starts_s, goes_on):
-    assert repeat([(start, start + 1) for start in starts_s], 20) == goes_on
+    assert repeat([(start, start + 1) for start in starts_s], 20, 0) == goes_on
+
+
+@pytest.mark.parametrize(
+    ("fault", "end_ms", "second_ms", "state"),
+    [
+        ("partition:A|*@3+5", 8000, 8100, "recovered"),
+        ("partition:A|*@3+5", 8000, 7900, "recovered"),  # an outage begins with the last response before it
+        ("partition:A|*@3+2", 5000, 8100, "unstable"),
+        ("partition:A|*@3", 11_000, 8100, "unstable"),
+        ("partition:A|*@3+5,every=6", 8000, 8100, "unstable"),
+    ],
+)
+def test_a_second_outage_at_the_end_of_the_fault_is_no_instability(fault, end_ms, second_ms, state):
+    """The trial ends at 11 s, so its final calm is far shorter than that between the outages."""
+    sites = (site(number, (3000, 4000), (second_ms, 9300)) for number in range(3))
+    trial = measured(*sites, fault=fault, log=((3000, end_ms, "A"),))
+    assert columns(*trial, "outages", "end_state") == [[2] * 4, [state] * 4]
 
 
 @pytest.mark.parametrize(

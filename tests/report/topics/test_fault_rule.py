@@ -139,6 +139,21 @@ def test_only_repeating_outages_have_a_share_of_the_time_which_depends_on_the_tr
     assert scores_of(trials)["down_share_p50"] == {"a": 0.01}
 
 
+@pytest.mark.parametrize("outages", [1, 2])
+def test_a_second_outage_is_shown_even_if_no_more_follow(outages):
+    trials = crashes("a", [190] * 3, total_downtime_ms=190 * outages, outages=outages, down_share=0.01)
+    assert cells(topic_of(trials)).get("outages per trial") == (["2"] if outages == 2 else None)
+    assert scores_of(trials)["total_downtime_p50_ms"] == {"a": 190 * outages}
+
+
+@pytest.mark.parametrize("overloaded", [0, 1])
+def test_an_overload_before_the_fault_is_named_without_a_rival_too(overloaded):
+    trials = crashes("a", [2000] * 6, end_state="unsettled", overloaded=overloaded)
+    topic = topic_of(trials)
+    assert ("before the fault" in verdict_of(topic)["text"]) == overloaded
+    assert any("--duration" in note for note in topic.notes) != overloaded
+
+
 def test_failed_requests_are_those_of_one_trial_however_many_trials_a_protocol_gets():
     scores = scores_of(crashes("a", [2000] * 9, failed=[120, 128, 139] * 3), crashes("b", [0] * 3, failed=[30, 34, 38]))
     found = [scores[name] for name in ("failed_p50", "failed_max", "failed")]
