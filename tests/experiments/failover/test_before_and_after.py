@@ -27,6 +27,13 @@ def test_an_open_loop_that_needs_more_than_the_whole_cpu_is_an_overload(workload
     assert result.impact.overloaded == overloaded
 
 
+def test_a_site_that_a_background_fault_cuts_off_is_no_overload():
+    """The crash takes the majority, so the waiting requests never get a response."""
+    times = {"warmup": 1.0, "at": 5.0, "duration": 6.5}
+    trial = trial_of(workload={"rate": 100}, faults=["crash:A"], background=["pause:B@2"], **times)
+    assert not run_trial(trial).impact.overloaded
+
+
 def test_a_full_follower_without_clients_is_no_overload():
     settings = {"client_sites": ["A"], "background": ["slow-cpu:C,factor=500"], "seeds": [2]}
     trial = trial_of(workload={"rate": 100}, faults=["crash:C"], duration=2.5, **settings)
