@@ -6,6 +6,7 @@ Each setting has a ``Unit``, which a bare number counts. Any other unit of the s
 import re
 from collections.abc import Mapping
 from decimal import Decimal
+from functools import cache
 from typing import Any, Final, NamedTuple
 
 from consensus_bench.contract.errors import ConfigError
@@ -134,6 +135,7 @@ _BY_LAST_WORD: Final = {
 _BY_NAME: Final = {"clock_drift_bound": FRACTION}
 
 
+@cache  # every run converts its options
 def unit_in_name(name: str) -> Unit | None:
     """Return the unit in which the name of an option, a cost or a measure ends, as in ``heartbeat_ms``."""
     name = name.rpartition(".")[2]
